@@ -33,9 +33,14 @@ export function dateAt(milliseconds: number): Date {
   return new Date(milliseconds);
 }
 
+/** The second that was written last: lists of what was stored together ask for the same one again and again. */
+let written = { second: Number.NaN, text: '' };
+
 /** A time of day as people and JSON write it, to the second: `2026-01-05T10:00:00Z` (RFC 3339). */
 export function formatTime(milliseconds: number): string {
-  return `${new Date(milliseconds).toISOString().slice(0, 19)}Z`;
+  const second = Math.floor(milliseconds / 1000);
+  if (second !== written.second) written = { second, text: `${new Date(milliseconds).toISOString().slice(0, 19)}Z` };
+  return written.text;
 }
 
 /** Calls back after everything that is already due has run. Browsers have no `setImmediate`. */

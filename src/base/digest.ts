@@ -52,17 +52,25 @@ export function parseHash(text: string): BlobHash {
 
 /** The value of a hexadecimal digit, in either case, by its character code. */
 const valueOfDigit = Array.from({ length: 128 }, (_, code) => Number.parseInt(String.fromCharCode(code), 16));
-const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+const codeOfDigit = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 
 /** Whether the text is meant as a digest, valid or not. */
 export function isHashText(text: string): boolean {
   return text.startsWith(textPrefix) || hex64.test(text);
 }
 
-/** Two hex digits for each byte. */
+/** Two hex digits for each byte. One call makes those of a hash: added up, they would be a chain of 32 strings. */
 export function toHex(bytes: Uint8Array): string {
   let hex = '';
-  for (let i = 0; i < bytes.length; i++) hex += hexOfByte[bytes[i]!];
+  for (let start = 0; start < bytes.length; start += hashLength) {
+    const codes = new Array<number>(2 * Math.min(hashLength, bytes.length - start));
+    for (let i = 0; i < codes.length; i += 2) {
+      const byte = bytes[start + i / 2]!;
+      codes[i] = codeOfDigit[byte >> 4]!;
+      codes[i + 1] = codeOfDigit[byte & 15]!;
+    }
+    hex += String.fromCharCode(...codes);
+  }
   return hex;
 }
 

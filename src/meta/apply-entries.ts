@@ -38,15 +38,24 @@ export type KvOutcome = TxnResult | CairnError | undefined;
 /** Makes these rows durable, together with the state that they lead to. */
 export type CommitRows = (rows: readonly RowChange[], state: StateRow) => Promise<void>;
 
+/** A key after the entries so far. */
+interface KnownKey {
+  readonly key: Uint8Array;
+  head: KeyHead | undefined;
+  /** Undefined also as long as nobody has needed it. */
+  value: Uint8Array | undefined;
+}
+
 const noBytes = new Uint8Array(0);
 
 export class EntryApplier {
   readonly #db: RowReader;
   readonly #commit: CommitRows;
   #state: StateRow;
-  /** Heads and values after the entries so far: of all keys that an entry names, and of all that were changed. */
-  readonly #heads = new Map<string, KeyHead | undefined>();
-  readonly #values = new Map<string, Uint8Array>();
+  /** All keys that an entry names, and all that were changed, by `keyName`. */
+  readonly #keys = new Map<string, KnownKey>();
+  /** The same by the arrays that they came in: each is asked about several times, and to make its name costs more than the rest. */
+  readonly #keysAsGiven = new Map<Uint8Array, KnownKey>();
   #rows: RowChange[] = [];
   #changed: Uint8Array[] = [];
   readonly #outcomes: KvOutcome[] = [];
@@ -93,8 +102,8 @@ export class EntryApplier {
 
   async #performTxn({ compares = [], success, failure = [] }: Txn): Promise<KvOutcome> {
     const view: KvView = {
-      head: (key) => this.#heads.get(keyName(key)),
-      value: (key) => lookedUp(this.#values.get(keyName(key))),
+      head: (key) => this.#known(key).head,
+      value: (key) => lookedUp(this.#known(key).value),
       page: (operation) => lookedUp(pages.get(operation)),
       keys: (range) => lookedUp(doomed.get(range)),
     };
@@ -125,7 +134,7 @@ export class EntryApplier {
     const [single] = isBehind ? [] : this.#single(range);
     if (single === undefined) return { items: [], more: false };
     const { key, head } = single;
-    const value = keysOnly ? noBytes : (this.#values.get(keyName(key)) ?? (await readValues(this.#db, [single]))[0]!);
+    const value = keysOnly ? noBytes : (this.#known(key).value ?? (await readValues(this.#db, [single]))[0]!);
     return { items: [{ key, value, ...head }], more: false };
   }
 
@@ -136,27 +145,26 @@ export class EntryApplier {
   }
 
   #single({ start: key }: KeyRange): PresentKey[] {
-    const head = this.#heads.get(keyName(key));
+    const head = this.#known(key).head;
     return head === undefined ? [] : [{ key, head }];
   }
 
   /** Reads the compared values that are not in memory yet. */
   async #readValues(compares: readonly Compare[]): Promise<void> {
     const wanted = compares
-      .filter(({ key, target }) => target === 'value' && !this.#values.has(keyName(key)))
+      .filter(({ key, target }) => target === 'value' && this.#known(key).value === undefined)
       .flatMap(({ key }) => this.#single({ start: key }));
     const values = await readValues(this.#db, wanted);
-    for (const [i, { key }] of wanted.entries()) this.#values.set(keyName(key), values[i]!);
+    for (const [i, { key }] of wanted.entries()) this.#known(key).value = values[i];
   }
 
   #record(changes: readonly KvChange[]): void {
     const revision = this.#state.revision + 1;
     this.#state = { ...this.#state, revision };
     for (const [index, change] of changes.entries()) {
-      const name = keyName(change.key);
-      this.#heads.set(name, change.put?.head);
-      if (change.put === undefined) this.#values.delete(name);
-      else this.#values.set(name, change.put.value);
+      const known = this.#known(change.key);
+      known.head = change.put?.head;
+      known.value = change.put?.value;
       this.#changed.push(change.key);
       this.#rows.push(...rowsOf(change, revision, index));
     }
@@ -180,19 +188,31 @@ export class EntryApplier {
 
   /** Looks up the heads of all keys that the entries name, in one read. */
   async #readHeads(entries: readonly KvEntry[]): Promise<void> {
-    const keys = new Map<string, Uint8Array>();
-    const add = (key: Uint8Array) => keys.set(keyName(key), key);
     for (const { command } of entries) {
       if (command?.kind !== 'txn') continue;
       const { compares = [], success, failure = [] } = command.txn;
-      for (const { key } of compares) add(key);
+      for (const { key } of compares) this.#known(key);
       for (const operation of [...success, ...failure]) {
-        if (operation.kind === 'put') add(operation.key);
-        else if (operation.range.end === undefined) add(operation.range.start);
+        if (operation.kind === 'put') this.#known(operation.key);
+        else if (operation.range.end === undefined) this.#known(operation.range.start);
       }
     }
-    const heads = await readHeads(this.#db, [...keys.values()]);
-    for (const [i, name] of [...keys.keys()].entries()) this.#heads.set(name, heads[i]);
+    const named = [...this.#keys.values()];
+    const heads = await readHeads(
+      this.#db,
+      named.map(({ key }) => key),
+    );
+    for (const [i, known] of named.entries()) known.head = heads[i];
+  }
+
+  #known(key: Uint8Array): KnownKey {
+    const given = this.#keysAsGiven.get(key);
+    if (given !== undefined) return given;
+    const name = keyName(key);
+    const known = this.#keys.get(name) ?? { key, head: undefined, value: undefined };
+    this.#keys.set(name, known);
+    this.#keysAsGiven.set(key, known);
+    return known;
   }
 }
 

@@ -4,7 +4,7 @@
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { compareKeys, type KeySpan, spanOf } from './keys.js';
+import { compareKeys, isInRange } from './keys.js';
 import type { Compare, KeyRange, Operation, PageOptions, RangeOptions, ReadOptions, Txn, WatchOptions } from './kv.js';
 
 export function checkKey(key: Uint8Array): void {
@@ -98,15 +98,14 @@ function checkOperation(operation: Operation): void {
 
 /** No key is written twice: in order of their starts, each write ends before the next begins. */
 function checkWrites(operations: readonly Operation[]): void {
-  const spans: KeySpan[] = [];
+  const writes: KeyRange[] = [];
   for (const operation of operations) {
-    if (operation.kind === 'put') spans.push(spanOf({ start: operation.key }));
-    else if (operation.kind === 'delete') spans.push(spanOf(operation.range));
+    if (operation.kind === 'put') writes.push({ start: operation.key });
+    else if (operation.kind === 'delete') writes.push(operation.range);
   }
-  spans.sort((a, b) => compareKeys(a.start, b.start));
-  for (const [i, { start }] of spans.entries()) {
-    const end = i === 0 ? start : spans[i - 1]!.end;
-    if (end === undefined || compareKeys(end, start) > 0) {
+  writes.sort((a, b) => compareKeys(a.start, b.start));
+  for (let i = 1; i < writes.length; i++) {
+    if (isInRange(writes[i]!.start, writes[i - 1]!)) {
       throw new CairnError('invalid_argument', 'a transaction writes no key twice');
     }
   }

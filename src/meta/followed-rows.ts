@@ -46,12 +46,12 @@ export class FollowedRows {
   }
 
   get(key: string): KeyValue | undefined {
-    return this.#rows.get(keyName(textKey(key)));
+    return this.#rows.get(nameOfText(key));
   }
 
   /** All rows whose keys begin so, in no particular order. */
   *under(prefix: string): Generator<KeyValue> {
-    const name = keyName(textKey(prefix));
+    const name = nameOfText(prefix);
     for (const [key, row] of this.#rows) if (key.startsWith(name)) yield row;
   }
 
@@ -115,4 +115,9 @@ export class FollowedRows {
     this.#isCurrent = isCurrent;
     for (const listener of this.#listeners) listener(changed);
   }
+}
+
+/** The `keyName` of a text's key. Every write asks for a row, and in ASCII a text is that name itself. */
+function nameOfText(text: string): string {
+  return /^[ -~]*$/.test(text) ? text : keyName(textKey(text));
 }

@@ -1,4 +1,7 @@
 // Keys and ranges of keys, and the compares that are needed most.
+//
+// V8 keeps a short array inside its heap, and moves it out, at the price of several such arrays, when native code or `.buffer`
+// asks for its memory. So what is done with every key is done here without either.
 
 import type { Compare, KeyRange, KeyValue } from './kv.js';
 
@@ -6,6 +9,8 @@ const encoder = new TextEncoder();
 
 /** Longest text that is encoded here. Most keys are shorter, and calling the encoder costs more than a few bytes do. */
 const shortCharactersMax = 64;
+/** Longer keys, and values, may have so much in common that the native comparison is faster. */
+const comparedHereBytesMax = 256;
 
 /** The UTF-8 bytes of a text. */
 export function textKey(text: string): Uint8Array {
@@ -27,7 +32,10 @@ export function keyText(key: Uint8Array): string {
 
 /** Compares byte by byte; a key sorts before the longer keys that begin with it. */
 export function compareKeys(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b);
+  const length = Math.min(a.length, b.length);
+  if (length > comparedHereBytesMax) return Buffer.compare(a, b);
+  for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! < b[i]! ? -1 : 1;
+  return Math.sign(a.length - b.length);
 }
 
 /** Every key. */
@@ -43,7 +51,7 @@ export function prefixRange(prefix: Uint8Array): KeyRange {
 }
 
 export function isInRange(key: Uint8Array, range: KeyRange): boolean {
-  return isInSpan(key, spanOf(range));
+  return range.end === undefined ? compareKeys(key, range.start) === 0 : isInSpan(key, spanOf(range));
 }
 
 export function isInSpan(key: Uint8Array, { start, end }: KeySpan): boolean {
@@ -87,6 +95,7 @@ export function spanOf({ start, end }: KeyRange, after?: Uint8Array): KeySpan {
 
 /** A key as a string with one character for each byte, for use in large Maps and Sets. */
 export function keyName(key: Uint8Array): string {
+  if (key.length <= shortCharactersMax) return Reflect.apply(String.fromCharCode, undefined, key);
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 

@@ -20,6 +20,7 @@ const fieldsBytes = 26;
 const checksumBytes = 4;
 const revisionBytes = 8;
 const changeKeyBytes = 13;
+const half = 2 ** 32;
 const revisionEnd = 2n ** 64n - 1n;
 
 /** Rows from `gte`, included, to `lt`, excluded. */
@@ -73,7 +74,7 @@ export function isHeadKey(rowKey: Uint8Array): boolean {
 }
 
 export function keyOfHead(rowKey: Uint8Array): Uint8Array {
-  return rowKey.slice(1);
+  return new Uint8Array(rowKey.subarray(1));
 }
 
 export function headBounds({ start, end }: KeySpan): RowBounds {
@@ -82,10 +83,11 @@ export function headBounds({ start, end }: KeySpan): RowBounds {
 
 /** The escaped key, two zeros, and the distance to the last possible revision, so that newer versions come first. */
 export function versionKey(key: Uint8Array, revision: number): Uint8Array {
-  const escaped = escapedKey(key);
-  const rowKey = Buffer.alloc(escaped.length + 2 + revisionBytes);
-  rowKey.set(escaped);
-  rowKey.writeBigUInt64BE(revisionEnd - BigInt(revision), escaped.length + 2);
+  const rowKey = prefixed(versionPrefix, escaped(key), 2 + revisionBytes);
+  const at = rowKey.length - revisionBytes;
+  rowKey.writeUInt16BE(0, at - 2);
+  rowKey.writeInt32BE(~Math.floor(revision / half), at);
+  rowKey.writeInt32BE(~revision, at + 4);
   return rowKey;
 }
 
@@ -102,7 +104,8 @@ export function keyOfVersion(rowKey: Uint8Array): { key: Uint8Array; revision: n
 }
 
 export function versionBounds({ start, end }: KeySpan): RowBounds {
-  return { gte: escapedKey(start), lt: end ? escapedKey(end) : Uint8Array.of(versionPrefix + 1) };
+  const lt = end ? prefixed(versionPrefix, escaped(end)) : Uint8Array.of(versionPrefix + 1);
+  return { gte: prefixed(versionPrefix, escaped(start)), lt };
 }
 
 /** The key's versions up to this revision. */
@@ -112,9 +115,10 @@ export function versionsUpTo(key: Uint8Array, revision: number): RowBounds {
 }
 
 export function changeKey(revision: number, index: number): Uint8Array {
-  const rowKey = Buffer.alloc(changeKeyBytes);
+  const rowKey = Buffer.allocUnsafe(changeKeyBytes);
   rowKey[0] = changePrefix;
-  rowKey.writeBigUInt64BE(BigInt(revision), 1);
+  rowKey.writeUInt32BE(Math.floor(revision / half), 1);
+  rowKey.writeUInt32BE(revision >>> 0, 5);
   rowKey.writeUInt32BE(index, 1 + revisionBytes);
   return rowKey;
 }
@@ -214,19 +218,15 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
   };
 }
 
-/** The prefix of versions, then the key with 0xff after each zero: this sorts like the key, and two zeros end it. */
-function escapedKey(key: Uint8Array): Uint8Array {
-  if (!key.includes(0)) return prefixed(versionPrefix, key);
-  const escaped: number[] = [versionPrefix];
-  for (const byte of key) {
-    escaped.push(byte);
-    if (byte === 0) escaped.push(0xff);
-  }
-  return Uint8Array.from(escaped);
+/** The key with 0xff after each zero: this sorts like the key, and two zeros end it. */
+function escaped(key: Uint8Array): Uint8Array {
+  if (!key.includes(0)) return key;
+  return Uint8Array.from([...key].flatMap((byte) => (byte === 0 ? [0, 0xff] : [byte])));
 }
 
-function prefixed(prefix: number, key: Uint8Array): Uint8Array {
-  const rowKey = new Uint8Array(1 + key.length);
+/** From Node's pool, where LevelDB finds it as it lies. The caller fills the `room` behind the key. */
+function prefixed(prefix: number, key: Uint8Array, room = 0): Buffer {
+  const rowKey = Buffer.allocUnsafe(1 + key.length + room);
   rowKey[0] = prefix;
   rowKey.set(key, 1);
   return rowKey;

@@ -53,7 +53,9 @@ describe('systemClock', () => {
 describe('formatTime', () => {
   it.each([
     { milliseconds: 0, text: '1970-01-01T00:00:00Z' },
+    { milliseconds: -1, text: '1969-12-31T23:59:59Z' },
     { milliseconds: 1_767_607_200_999, text: '2026-01-05T10:00:00Z' },
+    { milliseconds: 1_767_607_201_000, text: '2026-01-05T10:00:01Z' },
   ])('$text', ({ milliseconds, text }) => {
     expect(formatTime(milliseconds)).toBe(text);
   });

@@ -12,6 +12,7 @@ import {
   parseHash,
   toDigest,
   toHash,
+  toHex,
 } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
 import { hashBytes } from '../../src/blake3/hasher.js';
@@ -123,4 +124,9 @@ describe('emptyDigest', () => {
     expect(emptyDigest.size).toBe(0);
     expect(hashHex(emptyDigest.hash)).toBe(hashHex(hashBytes(new Uint8Array(0))));
   });
+});
+
+itRandom('any number of bytes has the hex digits that Node gives it', 100, (random) => {
+  const bytes = random.bytes(random.below(100));
+  expect(toHex(bytes)).toBe(Buffer.from(bytes).toString('hex'));
 });

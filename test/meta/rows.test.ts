@@ -30,6 +30,10 @@ describe('bytes', () => {
     expect(hex(headKey(key))).toBe('68610062');
     expect(hex(versionKey(key, 2))).toBe('766100ff620000fffffffffffffffd');
     expect(hex(changeKey(258, 3))).toBe('63000000000000010200000003');
+    const late = 0x1f_2345_89ab_cdef;
+    expect(hex(versionKey(key, late))).toBe('766100ff620000ffe0dcba76543210');
+    expect(hex(changeKey(late, 3))).toBe('63001f234589abcdef00000003');
+    expect(hex(encodeState({ revision: late, compacted: 0, appliedIndex: 0 }))).toMatch(/^0100efcdab8945231f00/);
     expect(hex(encodeHead(headKey(key), { createRevision: 1, revision: 2, version: 3 }))).toMatch(
       /^0100010000000000000002000000000000000300000000000000[0-9a-f]{8}$/,
     );

@@ -17,7 +17,7 @@ function loadNative(): Crc32 | undefined {
 }
 
 /** Up to this length calling the native module costs more than it saves. */
-const smallBytes = 64;
+const smallBytes = 320;
 
 export const nativeCrc32: Crc32 | undefined = loadNative();
 

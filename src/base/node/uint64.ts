@@ -4,7 +4,7 @@ const half = 2 ** 32;
 
 /** `value` is a safe integer, 0 or more. */
 export function writeUint64(target: Buffer, offset: number, value: number): void {
-  target.writeUInt32LE(value % half, offset);
+  target.writeUInt32LE(value >>> 0, offset);
   target.writeUInt32LE(Math.floor(value / half), offset + 4);
 }
 
