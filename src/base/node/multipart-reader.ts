@@ -1,5 +1,6 @@
-// Reads a multipart body (RFC 2046, section 5.1) part by part, as its bytes come. At most one piece of the body is held, and the
-// next is asked for only when a part needs it. What stands before the first part and behind the last is ignored.
+// Reads a multipart body (RFC 2046, section 5.1) part by part, as its bytes come. At most one piece of the body is held, with the
+// beginning of a part before it, and the next is asked for only when a part needs it. What stands before the first part and behind
+// the last is ignored.
 
 import type { CairnError } from '../errors.js';
 import { limits } from '../limits.js';
@@ -16,7 +17,7 @@ export interface Part {
 const lineBreak = Buffer.from('\r\n');
 const headEnd = Buffer.from('\r\n\r\n');
 const [carriageReturn] = lineBreak;
-const dashes = Buffer.from('--');
+const dash = '-'.charCodeAt(0);
 
 export class MultipartReader {
   readonly #pieces: AsyncIterator<Uint8Array>;
@@ -36,20 +37,27 @@ export class MultipartReader {
     this.#malformed = malformed;
   }
 
-  /** Undefined after the last part. Then the body has been read to its end. Calls must not overlap. */
-  async next(): Promise<Part | undefined> {
+  /**
+   * Undefined after the last part. Then the body has been read to its end. Calls must not overlap. With `prefersWhole` a part that may
+   * be short waits for one more piece: read as a stream, it costs as much as several whole ones.
+   */
+  async next(prefersWhole = false): Promise<Part | undefined> {
     while (this.#isInside) {
       if (this.#take() === undefined) await this.#more();
     }
-    while (this.#bytes.length < dashes.length) await this.#more();
-    if (this.#bytes.subarray(0, dashes.length).equals(dashes)) {
+    while (this.#bytes.length < 2) await this.#more();
+    if (this.#bytes[0] === dash && this.#bytes[1] === dash) {
       for (let step = await this.#pieces.next(); !step.done; ) step = await this.#pieces.next();
       return undefined;
     }
     const headers = await this.#readHead();
     this.#isInside = true;
-    const end = this.#bytes.indexOf(this.#delimiter);
-    const whole = end < 0 || end > limits.packedBlobBytesMax ? undefined : this.#take();
+    let end = this.#bytes.indexOf(this.#delimiter);
+    if (prefersWhole && end < 0 && this.#bytes.length <= limits.packedBlobBytesMax) {
+      await this.#more();
+      end = this.#bytes.indexOf(this.#delimiter);
+    }
+    const whole = end < 0 || end > limits.packedBlobBytesMax ? undefined : this.#take(end);
     return { headers, whole, body: this.#read(whole) };
   }
 
@@ -71,9 +79,8 @@ export class MultipartReader {
   }
 
   /** Takes the bytes up to the delimiter, and the delimiter. Before that has come, takes what is here; undefined for nothing. */
-  #take(): Uint8Array | undefined {
+  #take(end = this.#bytes.indexOf(this.#delimiter)): Uint8Array | undefined {
     const bytes = this.#bytes;
-    const end = bytes.indexOf(this.#delimiter);
     if (end >= 0) {
       this.#bytes = bytes.subarray(end + this.#delimiter.length);
       this.#isInside = false;

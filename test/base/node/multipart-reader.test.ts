@@ -37,7 +37,8 @@ itRandom('reads parts as they were written, however they are cut', 200, async (r
   const reader = read(randomSplit(random, body, 1 + random.below(100)));
   const skips = random.below(3) === 0;
   const found: string[] = [];
-  for (let part = await reader.next(); part !== undefined; part = await reader.next()) {
+  const next = () => reader.next(random.chance(0.5));
+  for (let part = await next(); part !== undefined; part = await next()) {
     const index = Number(part.headers.get('x-index'));
     const pieces: Uint8Array[] = [];
     if (!skips || index % 2 === 0) for await (const piece of part.body) pieces.push(new Uint8Array(piece));
@@ -76,5 +77,13 @@ it('hands out as a whole only what is short, since many such parts may be held a
     expect(part!.whole?.length).toBe(length > limits.packedBlobBytesMax ? undefined : length);
     expect((await bytesOf(part!.body)).length).toBe(length);
     expect(await reader.next()).toBeUndefined();
+  }
+});
+
+it('hands out a short part as a whole, if that is preferred, wherever the body is cut in two', async () => {
+  const body = Buffer.from('--b-b\r\n\r\nshort\r\n--b-b--');
+  for (let cut = 1; cut < body.length; cut++) {
+    const part = await read([body.subarray(0, cut), body.subarray(cut)]).next(true);
+    expect(part!.whole && `${Buffer.from(part!.whole)}`).toBe('short');
   }
 });

@@ -9,7 +9,9 @@ const parameter = /;\s*([^\s;=]+?)(\*?)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))/g
  */
 export function headerParameters(header: string): Map<string, string> {
   const parameters = new Map<string, string>();
-  for (const [, name, star, quoted, plain = ''] of header.matchAll(parameter)) {
+  // `matchAll` would copy the expression for each header.
+  for (let found = parameter.exec(header); found !== null; found = parameter.exec(header)) {
+    const [, name, star, quoted, plain = ''] = found;
     const value = quoted === undefined ? plain.trim() : quoted.replace(/\\(["\\])/g, '$1');
     parameters.set(`${name!.toLowerCase()}${star}`, star === '' ? value : decoded(value));
   }

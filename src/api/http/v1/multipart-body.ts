@@ -20,10 +20,12 @@ export interface FilePart extends Pick<Part, 'whole' | 'body'> {
 /** `invalid_argument` for a body that is no such form, `too_large` for more than `filesMax` files or too many fields. */
 export async function* readFileParts(exchange: Exchange, filesMax: number): AsyncGenerator<FilePart> {
   const reader = new MultipartReader(decodedBody(exchange), boundaryOf(exchange), malformed);
+  // A single file may be refused by its name, before any of its bytes have come. Many are answered at the end.
+  const next = () => reader.next(filesMax > 1);
   let files = 0;
   let fields = 0;
   try {
-    for (let part = await reader.next(); part !== undefined; part = await reader.next()) {
+    for (let part = await next(); part !== undefined; part = await next()) {
       const file = fileOf(part);
       if (file === undefined) fields += 1;
       else files += 1;
