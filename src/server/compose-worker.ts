@@ -1,5 +1,5 @@
-// Puts a worker together: the lane, and blobs and the bytes of files over plain HTTP, on the owner's store, which the worker reads by
-// itself, or on the stores of all nodes that have copies of the blobs. It forwards all other requests to the owner.
+// Puts a worker together: the lane, and blobs, the bytes of files and short uploads over plain HTTP, on the owner's store, which the worker
+// reads by itself, or on the stores of all nodes that have copies of the blobs. It forwards all other requests to the owner.
 
 import { setMaxListeners } from 'node:events';
 import type { Gate } from '../api/auth/gate.js';
@@ -10,6 +10,7 @@ import { type HttpFace, httpFace } from '../api/http/http-handler.js';
 import { createMetrics, type Metrics } from '../api/http/metrics.js';
 import { routerRows } from '../api/http/v1/api-route.js';
 import { fileContentRoute } from '../api/http/v1/file-content-route.js';
+import { fileUploadRoute, isShortForm } from '../api/http/v1/file-upload-route.js';
 import { createCors } from '../api/port/cors.js';
 import { createEntrance, isForNodes, type LaneChoice, laneStreams, plainGets } from '../api/port/front.js';
 import type { PortParts } from '../api/port/port.js';
@@ -139,7 +140,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
   ): Answerers => {
     const over = { ...laneParts, store, outboards };
     const files = linkedFiles(owner, { store, budget, clock });
-    const apiRoutes = routerRows([fileContentRoute({ files, random })]);
+    const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
       lane: new Lane({ ...over, remoteExecution }),
       http: httpFace({ ...over, gate, random, metrics, apiRoutes }),
@@ -197,8 +198,10 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
       const guard = guardFor(host);
       const enters = createEntrance({ guard, cors, http, serving });
       const takesStream = laneStreams({ guard, cors, laneFor });
-      const httpFor = ({ method, url }: NodeRequest) =>
-        face !== 'grpc' && (isBlobPath(url) || isFileRead(method, url)) ? answerers()?.http : undefined;
+      const httpFor = (request: NodeRequest) =>
+        face !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
+          ? answerers()?.http
+          : undefined;
       return {
         lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
@@ -220,9 +223,14 @@ function isBlobPath(path: string | undefined): boolean {
   return path === '/blobs' || path?.startsWith('/blobs/') === true || path?.startsWith('/blobs?') === true;
 }
 
-/** Whether the bytes of a file are wanted. All else about files is in the metadata. */
-function isFileRead(method: string | undefined, url = ''): boolean {
+/** Whether the bytes of a file are wanted. */
+function isFileRead({ method, url = '' }: NodeRequest): boolean {
   return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
+}
+
+/** To pass such a request on would cost more than to store its file. */
+function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
+  return method === 'POST' && /^\/api\/v1\/files(\?|$)/.test(url) && isShortForm(headers);
 }
 
 const tokenHeaders = ['authorization', 'x-cairn-transport-token'];

@@ -9,12 +9,11 @@ import type { BlobStore, WriteResult } from '../base/blob-store.js';
 import type { LocalStore } from '../cas/local-store.js';
 import type { SharedChange, SharedParts, StoreOwner } from '../cas/store-owner.js';
 import type { Cluster } from '../cluster/cluster.js';
-import type { FileService } from '../file/file-service.js';
 import type { KvStore } from '../meta/kv.js';
 import { type SharedHolds, shareHolds } from '../retain/part-holds.js';
 import type { SharedPromises } from '../retain/promises.js';
 import type { Copies } from './compose-copies.js';
-import { fileHandlers } from './file-link.js';
+import { fileHandlers, type SharedFiles } from './file-link.js';
 import { kvHandlers } from './kv-link.js';
 import { ownStoreHandlers } from './own-store-link.js';
 import { storeHandlers } from './store-link.js';
@@ -53,7 +52,7 @@ export interface Sharing {
   readonly retaining: Pick<BlobStore, 'delete'>;
   readonly numbers: SharedNumbers;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
-  readonly files: Pick<FileService, 'find' | 'hold'>;
+  readonly files: SharedFiles;
   readonly gate: Gate;
   readonly admit: Admission;
   /** As `NodeGateParts.verify`. */

@@ -6,7 +6,7 @@
 import type { MessagePort, Transferable } from 'node:worker_threads';
 import { CairnError, type ErrorCode, type ErrorSubject, errorCode } from '../base/errors.js';
 
-/** Answers questions by their names. `signal` aborts when the other side wants no answer any more. */
+/** Answers questions by their names. Where one declares `signal`, it aborts when the other side wants no answer any more. */
 export type Handlers = Readonly<Record<string, (question: never, signal: AbortSignal) => unknown>>;
 
 export interface PlainError {
@@ -130,7 +130,9 @@ export class ThreadLink {
     const abort = new AbortController();
     this.#answering.set(id, abort);
     try {
-      const answer = await this.#handlers[name]!(question as never, abort.signal);
+      const handler = this.#handlers[name]!;
+      // A signal is made when it is first looked at, which costs more than most answers do.
+      const answer = await handler(question as never, handler.length < 2 ? neverAborted : abort.signal);
       this.#send({ kind: 'answer', id, answer });
     } catch (error) {
       this.#send({ kind: 'failure', id, error: toPlainError(error) });

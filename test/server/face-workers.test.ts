@@ -1,15 +1,19 @@
 // A server with workers, in a process of its own: what they share, what they leave to the owner, and how they end.
 
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { request } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openGate } from '../../src/api/auth/gate.js';
 import { everybody } from '../../src/api/auth/principal.js';
-import { hashHex } from '../../src/base/digest.js';
+import { formatHash, hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config.js';
 import { FaceWorkers, type FaceWorkersParts } from '../../src/server/face-workers.js';
@@ -34,10 +38,14 @@ function ask(bytes: Uint8Array, method: string, body?: Uint8Array): Promise<Resp
   return fetch(server.url + pathOf(bytes), { method, headers: { connection: 'close' }, ...(body && { body }) });
 }
 
+function formOf(bytes: Uint8Array): FormData {
+  const form = new FormData();
+  form.set('file', new Blob([Buffer.from(bytes)], { type: 'video/mp4' }), 'film');
+  return form;
+}
+
 async function upload(bytes: Uint8Array): Promise<{ file_id: string }> {
-  const body = new FormData();
-  body.set('file', new Blob([Buffer.from(bytes)]), 'film');
-  const answer = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body });
+  const answer = await fetch(`${server.url}/api/v1/files`, { method: 'POST', body: formOf(bytes) });
   expect(answer.status).toBe(200);
   return ((await answer.json()) as { data: { file_id: string } }).data;
 }
@@ -167,6 +175,43 @@ describe('workers', () => {
     expect([missing.status, await missing.json()]).toEqual([404, expect.objectContaining({ error: 'FILE_NOT_FOUND' })]);
     expect((await fetch(url, { method: 'DELETE' })).status).toBe(200);
     expect((await get({})).status).toBe(404);
+  });
+
+  it('store short files as the owner does, which names them', async () => {
+    const api = `${server.url}/api/v1`;
+    const post = async (bytes: Uint8Array, query = '', headers: Record<string, string> = {}) => {
+      const answer = await fetch(`${api}/files${query}`, { method: 'POST', body: formOf(bytes), headers });
+      return { status: answer.status, ...((await answer.json()) as object) };
+    };
+    const { file_id } = await upload(new Uint8Array(0));
+    const checksum = `sha256:${hash('sha256', small)}`;
+    const chunks = [{ checksum, digest: formatHash(digestBlob(small).hash), size: small.length }];
+    expect(await post(small)).toMatchObject({ data: { file_id, file_name: 'film', version: 2, chunks } });
+    expect(await post(small, '?if_exists=fail')).toMatchObject({ status: 409, details: { file_id } });
+    expect(await post(small, '', { 'if-none-match': '*' })).toMatchObject({ status: 412 });
+    expect(await post(small, '', { 'cairn-copies': '2' })).toMatchObject({ status: 503 });
+    const info = await (await fetch(`${api}/files/${file_id}/info`)).json();
+    expect(info).toMatchObject({ data: { version: 2, content_type: 'video/mp4' } });
+
+    const { data } = (await (await fetch(`${api}/nodes`)).json()) as { data: { nodes: { node_id: string }[] } };
+    await fetch(`${api}/nodes/${data.nodes[0]!.node_id}/maintenance`, { method: 'POST' });
+    expect(await post(small)).toMatchObject({ status: 503, message: expect.stringContaining('maintenance') });
+  });
+
+  it('store a short form whose bytes come in many pieces', async () => {
+    const head = '--b\r\nContent-Disposition: form-data; name="file"; filename="slow"\r\n\r\n';
+    const form = Buffer.concat([Buffer.from(head), small, Buffer.from('\r\n--b--')]);
+    const headers = { 'content-type': 'multipart/form-data; boundary=b', 'content-length': form.length };
+    const sending = request(`${server.url}/api/v1/files`, { method: 'POST', headers });
+    const answered = once(sending, 'response');
+    for (let at = 0; at < form.length; at += 400) {
+      sending.write(form.subarray(at, at + 400));
+      await sleep(20);
+    }
+    sending.end();
+    const { data } = (await json((await answered)[0])) as { data: { file_id: string } };
+    const stored = await fetch(`${server.url}/api/v1/files/${data.file_id}`);
+    expect(Buffer.from(await stored.arrayBuffer()).equals(small)).toBe(true);
   });
 
   it('send a whole file that is deleted meanwhile, and then let it go', async () => {

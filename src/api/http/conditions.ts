@@ -70,10 +70,13 @@ export function refuseConditions(exchange: Exchange): void {
   throw new CairnError('failed_precondition', `nothing was done: ${name} cannot be checked for this request`);
 }
 
+/** The headers that make a change conditional. */
+export const changeConditions = ['if-match', 'if-none-match', 'if-unmodified-since'] as const;
+
 /** The name of a header that makes a change conditional. */
 export function conditionOf(exchange: Exchange): string | undefined {
   if (reads(exchange)) return undefined;
-  return ['if-match', 'if-none-match', 'if-unmodified-since'].find((name) => exchange.header(name) !== undefined);
+  return changeConditions.find((name) => exchange.header(name) !== undefined);
 }
 
 /** Whether a Range header counts. If-Range compares strongly, so a date, which is a weak validator, never allows a range. */

@@ -12,9 +12,9 @@ import { type Answer, piecesOf } from '../answer.js';
 import type { Exchange } from '../exchange.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
-import { type FileRoutesParts, ifExistsQuery } from './file-routes.js';
+import type { FileRoutesParts } from './file-routes.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
-import { count, errorBody } from './schemas.js';
+import { count, errorBody, ifExistsQuery } from './schemas.js';
 
 const uploaded = Type.Object({
   file_name: Type.String(),

@@ -5,7 +5,6 @@ import { parseHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
-import type { FileInfo } from '../../../file/file-info.js';
 import type { FileService } from '../../../file/file-service.js';
 import {
   chunkData,
@@ -16,16 +15,13 @@ import {
   listedFile,
   listedFileData,
   pageOf,
-  storedFile,
-  storedFileData,
 } from '../../file-shapes.js';
-import { blobTag } from '../conditions.js';
-import { wantedCopies } from '../write-blob.js';
-import { type ApiRoute, apiRoute, type CheckTag } from './api-route.js';
+import { type ApiRoute, apiRoute } from './api-route.js';
 import { wrongParameter } from './check-shape.js';
 import { fileContentRoute } from './file-content-route.js';
-import { readOnlyFilePart } from './multipart-body.js';
-import { chunksQuery, count, oneOf, pageData, pageQuery, version, versionQuery } from './schemas.js';
+import { fileUploadRoute } from './file-upload-route.js';
+import { chunksQuery, count, ifExistsQuery, pageData, pageQuery, version, versionQuery } from './schemas.js';
+import { whenFile } from './when-file.js';
 
 export interface FileRoutesParts {
   readonly files: FileService;
@@ -34,7 +30,6 @@ export interface FileRoutesParts {
   readonly random: Random;
 }
 
-export const ifExistsQuery = { if_exists: Type.Optional(oneOf(['version', 'fail'])) };
 /** How many versions to keep: of the last, and one of each day, week or month. */
 const keepRule = {
   keep_last: Type.Optional(count),
@@ -44,36 +39,13 @@ const keepRule = {
 };
 const folder = Type.Object({ folder_name: Type.String() }, { $id: 'Folder' });
 
-/** The conditions of a request that changes a file are checked against its latest version. */
-export function whenFile(checkTag: CheckTag | undefined) {
-  return checkTag && ((current?: FileInfo) => checkTag(current && blobTag(current.manifest), current?.modifiedAt));
-}
-
 export function fileRoutes(parts: FileRoutesParts): ApiRoute[] {
   return [...collectionRoutes(parts), ...contentRoutes(parts), ...versionRoutes(parts)];
 }
 
 function collectionRoutes({ files, cluster }: FileRoutesParts): ApiRoute[] {
   return [
-    apiRoute({
-      method: 'POST',
-      path: '/api/v1/files',
-      need: 'write',
-      isConditional: true,
-      summary: 'Store a file, or a new version of the one that has its name',
-      query: Type.Object(ifExistsQuery),
-      takes: 'multipart/form-data',
-      data: storedFile,
-      async handle({ exchange, query, checkTag }) {
-        cluster.refuseWrites();
-        const copiesMin = wantedCopies(exchange);
-        const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
-        // When all bytes are here, the file is stored whether the client stays or not.
-        const signal = whole === undefined ? exchange.signal : undefined;
-        const options = { ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
-        return storedFileData(await files.upload(fileName, whole ?? body, options).finally(close));
-      },
-    }),
+    fileUploadRoute({ files, cluster }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/files',

@@ -41,3 +41,5 @@ export const errorBody = Type.Object(
   },
   { $id: 'Error' },
 );
+
+export const ifExistsQuery = { if_exists: Type.Optional(oneOf(['version', 'fail'])) };

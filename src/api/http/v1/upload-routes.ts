@@ -14,8 +14,8 @@ import { wantedCopies } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { wrongParameter } from './check-shape.js';
 import { decodedBody, isEncoded } from './decoded-body.js';
-import { whenFile } from './file-routes.js';
 import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
+import { whenFile } from './when-file.js';
 
 export interface UploadRoutesParts {
   readonly uploads: UploadSessions;

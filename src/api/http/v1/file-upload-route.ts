@@ -1,0 +1,51 @@
+// The route that stores one file from a form. Workers serve it, too, where the form is short.
+
+import type { IncomingHttpHeaders } from 'node:http';
+import { Type } from '@sinclair/typebox';
+import { limits } from '../../../base/limits.js';
+import type { Cluster } from '../../../cluster/cluster.js';
+import type { FileService } from '../../../file/file-service.js';
+import { storedFile, storedFileData } from '../../file-shapes.js';
+import { changeConditions } from '../conditions.js';
+import { wantedCopies } from '../write-blob.js';
+import { type ApiRoute, apiRoute } from './api-route.js';
+import { readOnlyFilePart } from './multipart-body.js';
+import { ifExistsQuery } from './schemas.js';
+import { whenFile } from './when-file.js';
+
+export interface FileUploadParts {
+  readonly files: Pick<FileService, 'upload'>;
+  /** Refuses before the body is read. Without it `files` refuses. */
+  readonly cluster?: Pick<Cluster, 'refuseWrites'>;
+}
+
+export function fileUploadRoute({ files, cluster }: FileUploadParts): ApiRoute {
+  return apiRoute({
+    method: 'POST',
+    path: '/api/v1/files',
+    need: 'write',
+    isConditional: true,
+    summary: 'Store a file, or a new version of the one that has its name',
+    query: Type.Object(ifExistsQuery),
+    takes: 'multipart/form-data',
+    data: storedFile,
+    async handle({ exchange, query, checkTag }) {
+      cluster?.refuseWrites();
+      const copiesMin = wantedCopies(exchange);
+      const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
+      // When all bytes are here, the file is stored whether the client stays or not.
+      const signal = whole === undefined ? exchange.signal : undefined;
+      const options = { ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
+      return storedFileData(await files.upload(fileName, whole ?? body, options).finally(close));
+    },
+  });
+}
+
+/** Whether the file of such a request is known to be short, and is stored on no condition but `if_exists`. */
+export function isShortForm(headers: IncomingHttpHeaders): boolean {
+  return (
+    Number(headers['content-length']) <= limits.packedBlobBytesMax &&
+    headers['content-encoding'] === undefined &&
+    changeConditions.every((name) => headers[name] === undefined)
+  );
+}

@@ -1,0 +1,9 @@
+// The conditions of a request that changes a file are checked against its latest version.
+
+import type { Condition } from '../../../file/version-adder.js';
+import { blobTag } from '../conditions.js';
+import type { CheckTag } from './api-route.js';
+
+export function whenFile(checkTag: CheckTag | undefined): Condition | undefined {
+  return checkTag && ((current) => checkTag(current && blobTag(current.manifest), current?.modifiedAt));
+}
