@@ -10,6 +10,8 @@ export interface Subject {
   readonly budget?: number;
   /** The same for ratios to other subjects, by their names. */
   readonly atLeast?: Readonly<Record<string, number>>;
+  /** The same for the rate itself. */
+  readonly perSecond?: number;
   /** Whose processor time is measured as well. */
   readonly server?: ServerProcess | undefined;
   /** How many times as much of it these others need for the same work, by their names. */

@@ -43,10 +43,11 @@ function formatRow(
   all: readonly Measurement[],
   isTimed: boolean,
 ): string {
-  const { name, budget, atLeast = {}, spares = {} } = subject;
+  const { name, budget, perSecond, atLeast = {}, spares = {} } = subject;
   const named = (other: string) => all.find((measurement) => measurement.subject.name === other)!;
   const ratio = median / yardstick;
   const budgets = budget === undefined ? [] : [formatBudget(ratio, budget)];
+  if (perSecond !== undefined) budgets.push(formatBudget(median, perSecond));
   for (const [other, least] of Object.entries(atLeast)) {
     const times = median / named(other).median;
     budgets.push(`${formatBudget(times, least)} × ${other}: ${times.toFixed(2)}`);

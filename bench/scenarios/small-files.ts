@@ -6,7 +6,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { concurrently, type Scenario, type Subject } from '../harness.js';
 import { formRequest, openConnections } from '../http1-client.js';
-import { openCairn } from '../servers.js';
+import { byDefault, defaultThreads, openCairn } from '../servers.js';
 import { writeSynced } from '../synced-file.js';
 
 const fileBytes = 4096;
@@ -15,7 +15,7 @@ const filesPerForm = 1000;
 const formsAtOnce = 4;
 
 export async function smallFiles(directory: string, fileCount: number): Promise<Scenario> {
-  const cairn = await openCairn(join(directory, 'served'));
+  const cairn = await openCairn(join(directory, 'served'), defaultThreads);
   const client = await openConnections(cairn.url, clients);
   const plain = join(directory, 'files');
   await mkdir(plain);
@@ -32,6 +32,8 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
     let requests: Buffer[] = [];
     return {
       name,
+      server: cairn,
+      perSecond: 10_000,
       async prepare() {
         await prepare();
         requests = Array.from({ length: Math.ceil(fileCount / filesPerRequest) }, (_, i) => {
@@ -50,7 +52,7 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
 
   return {
     title: `Small files by name: ${fileBytes} bytes each, durable`,
-    about: `The client is this process, over HTTP/1.1; it makes its requests beforehand. Each file has a name, a version and a list of its chunks when it is answered.`,
+    about: `The client is this process, over HTTP/1.1; it makes its requests beforehand. The server runs as it does ${byDefault}. Each file has a name, a version and a list of its chunks when it is answered.`,
     unit: 'files',
     yardstickCount: 1,
     subjects: [
