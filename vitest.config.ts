@@ -24,7 +24,7 @@ const secondsEach = Number(process.env.CAIRN_SECONDS ?? 0);
 const long = [
   'api/rpc/{buf-curl,rpc-handler.ended-calls}',
   'bench/quick',
-  'bucket/bucket-store.simulated',
+  'bucket/{bucket-store,held-parts}.simulated',
   'cli/{backup,move}',
   'cli/checkout/checkout.interrupt',
   'cli/cluster',
@@ -57,7 +57,7 @@ const long = [
   'sim/planted-bugs',
 ].map((name) => `test/${name}.test.ts`);
 
-/** Those that need SeaweedFS, which no package brings: CI runs them where it is compiled. */
+/** Those that need SeaweedFS, which Debian does not have: CI runs them where it can be had. */
 const withSeaweed = [
   'conformance/objects-s3',
   'e2e/{bucket-restore,engines-chaos,move}',

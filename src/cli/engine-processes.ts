@@ -1,5 +1,6 @@
 // etcd and SeaweedFS on this machine, for servers in front of both. They listen on loopback alone and report to nobody.
 
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -76,8 +77,7 @@ export async function seaweedServer(
     's3.port': s3,
     's3.port.grpc': s3Grpc,
     's3.localSocket': join(directory, 's3.sock'),
-    's3.port.iceberg': 0,
-    's3.port.lance': 0,
+    ...withoutOtherServices(program),
     's3.config': join(directory, 's3.json'),
   };
   return localProcess({
@@ -94,4 +94,11 @@ export async function seaweedServer(
       return (await ask(`http://127.0.0.1:${master}/dir/assign?collection=cairn`)).includes('"fid"');
     },
   });
+}
+
+/** Each version has more services that listen on a fixed port unless they are told not to, and refuses flags that it does not know. */
+function withoutOtherServices(program: string): Record<string, 0> {
+  const { stderr: help } = spawnSync(program, ['server', '-h'], { encoding: 'utf8' });
+  const known = ['s3.port.iceberg', 's3.port.lance'].filter((flag) => help?.includes(`-${flag} `));
+  return Object.fromEntries(known.map((flag) => [flag, 0]));
 }
