@@ -35,8 +35,8 @@ export interface ObjectStore {
    * `objectReadBytesMax` bytes. The caller owns them. `undefined` when there is no such object.
    */
   get(name: string, range?: ByteRange, options?: ObjectCallOptions): Promise<Uint8Array | undefined>;
-  /** The objects whose names begin so and come after `after`, in the order of their names. */
-  list(prefix: string, after?: string): AsyncIterable<StoredObject>;
+  /** The objects whose names begin so, in any order: some servers sort folder by folder, and some not at all. */
+  list(prefix: string): AsyncIterable<StoredObject>;
   /** It does not matter whether they exist. After a failure some may be deleted. */
   delete(names: readonly string[]): Promise<void>;
   /** Removes what was sent for large objects whose names begin so, and that nobody is going to complete: of a node that has died. */

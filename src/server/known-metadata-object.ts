@@ -22,7 +22,7 @@ export function knownMetadataObject(
   }
   return {
     async read() {
-      const name = (await readNames()).at(-1);
+      const name = (await readNames()).sort().at(-1);
       if (name === undefined) return undefined;
       const [, revision, id] = /^known\/(\d{16})-(.+)$/.exec(name) ?? [];
       if (id === undefined) throw new CairnError('corrupt', `the bucket has an object ${name} that is not Cairn's`);

@@ -25,7 +25,7 @@ export function tracedObjects(objects: ObjectStore, tracer: Tracer | undefined):
     put: traced(tracer, 'object put', (...object) => objects.put(...object)),
     putLarge: traced(tracer, 'object put', (...object) => objects.putLarge(...object)),
     delete: traced(tracer, 'object delete', (names) => objects.delete(names)),
-    list: (prefix, after) => objects.list(prefix, after),
+    list: (prefix) => objects.list(prefix),
     deleteUnfinished: (prefix) => objects.deleteUnfinished(prefix),
     close: () => objects.close(),
   };

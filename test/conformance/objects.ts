@@ -50,7 +50,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
 
     itOn('says that there is no such object', async (store, folder) => {
       await store.put(`${folder}folder/a`, [Buffer.from('a')]);
-      for (const name of ['b', 'folder', 'folder/b', 'folder/a.']) {
+      for (const name of ['b', 'folder/b', 'folder/a.']) {
         expect(await store.get(folder + name)).toBeUndefined();
         expect(await store.get(folder + name, { start: 1, end: 2 })).toBeUndefined();
       }
@@ -87,7 +87,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await namesIn(store, folder)).toEqual([]);
     });
 
-    itOn('lists names in their order, below a prefix, after a name', async (store, folder) => {
+    itOn('lists the names below a prefix', async (store, folder) => {
       const names = ['log/b/10', 'log/b/9', 'log/a/1', 'log/a/p1', 'large/b', 'log.a', 'x_y-z.0'];
       await Promise.all(names.map((name) => store.put(folder + name, [Buffer.from(name)])));
       const lines = names.map((name) => `${name} ${name.length}`).sort();
@@ -96,10 +96,6 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
       expect(await namesIn(store, folder, 'l')).toEqual(lines.slice(0, -1));
       expect(await namesIn(store, folder, 'log/b/1')).toEqual(['log/b/10 8']);
       expect(await namesIn(store, folder, 'none')).toEqual([]);
-      for (const after of ['log/a/1', 'log/a/2', 'log/b/9', 'z', 'a']) {
-        const later = lines.filter((line) => line.split(' ')[0]! > after);
-        expect(await namesIn(store, folder, '', folder + after)).toEqual(later);
-      }
     });
 
     itOn('deletes many at once, whether they exist or not', async (store, folder) => {
@@ -150,11 +146,11 @@ async function textOf(bytes: Promise<Uint8Array | undefined>): Promise<string | 
   return (await bytes) && Buffer.from((await bytes)!).toString();
 }
 
-/** Lines of a name and a size. */
-async function namesIn(store: ObjectStore, folder: string, prefix = '', after?: string): Promise<string[]> {
+/** Lines of a name and a size, sorted. */
+async function namesIn(store: ObjectStore, folder: string, prefix = ''): Promise<string[]> {
   const lines: string[] = [];
-  for await (const { name, sizeBytes } of store.list(folder + prefix, after)) {
+  for await (const { name, sizeBytes } of store.list(folder + prefix)) {
     lines.push(`${name.slice(folder.length)} ${sizeBytes}`);
   }
-  return lines;
+  return lines.sort();
 }

@@ -25,3 +25,10 @@ it('remembers the last metadata in a single object, and writes it no more often 
     expect(objects.objects.size).toBe(1);
   }
 });
+
+it('takes the greatest where a server has died before it deleted the others, in whatever order they are listed', async () => {
+  const objects = new MemoryObjectStore();
+  for (const revision of [8, 10, 9])
+    await objects.put(`known/${`${revision}`.padStart(16, '0')}-a`, [Buffer.from('\n')]);
+  expect(await knownMetadataObject(objects, { monotonic: () => 0 }).read()).toEqual({ id: 'a', revision: 10 });
+});

@@ -57,9 +57,9 @@ export class FaultyObjectStore implements ObjectStore {
     return bytes;
   }
 
-  async *list(prefix: string, after?: string): AsyncGenerator<StoredObject> {
+  async *list(prefix: string): AsyncGenerator<StoredObject> {
     await this.#passTime();
-    for await (const object of this.#parts.inner.list(prefix, after)) {
+    for await (const object of this.#parts.inner.list(prefix)) {
       this.#mayRefuse();
       yield object;
     }

@@ -42,9 +42,13 @@ export class MemoryObjectStore implements ObjectStore {
     return bytes && new Uint8Array(bytes);
   }
 
-  async *list(prefix: string, after = ''): AsyncGenerator<StoredObject> {
+  async *list(prefix: string): AsyncGenerator<StoredObject> {
     this.#refuse();
-    const names = [...this.objects.keys()].filter((name) => name.startsWith(prefix) && name > after).sort();
+    // Backwards, so that nobody comes to rely on the order that most servers have.
+    const names = [...this.objects.keys()]
+      .filter((name) => name.startsWith(prefix))
+      .sort()
+      .reverse();
     for (const name of names) {
       const bytes = this.objects.get(name);
       if (bytes !== undefined) yield { name, sizeBytes: bytes.length };

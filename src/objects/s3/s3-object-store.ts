@@ -49,11 +49,9 @@ export class S3ObjectStore implements ObjectStore {
     }
   }
 
-  async *list(prefix: string, after = ''): AsyncGenerator<StoredObject> {
+  async *list(prefix: string): AsyncGenerator<StoredObject> {
     const whole = this.#folder + prefix;
     const query: Record<string, string> = { 'list-type': '2', 'encoding-type': 'url', prefix: whole };
-    // Some servers list nothing after a name that comes before the prefix.
-    if (after > prefix) query['start-after'] = this.#folder + after;
     for (;;) {
       const { objects, next } = await this.#calls.call({ method: 'GET', query }, readPage);
       for (const { name, sizeBytes } of objects) yield { name: name.slice(this.#folder.length), sizeBytes };

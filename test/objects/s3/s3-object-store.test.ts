@@ -290,10 +290,9 @@ it('lists page after page, in whatever way names are written', async () => {
     return { body: `<ListBucketResult>${body}</ListBucketResult>` };
   });
   const names: string[] = [];
-  for await (const { name, sizeBytes } of store.list('l', 'k')) names.push(`${name} ${sizeBytes}`);
+  for await (const { name, sizeBytes } of store.list('l')) names.push(`${name} ${sizeBytes}`);
   expect(names).toEqual(['l&a 5', 'l+c 5']);
   expect(server.requests.map(({ query }) => query.get('continuation-token'))).toEqual([null, 'a+/=']);
-  expect(server.requests[0]!.query.get('start-after')).toBeNull();
 });
 
 describe('deletes', () => {
