@@ -65,6 +65,8 @@ export async function seaweedServer(
     'master.telemetry': false,
     'master.port': master,
     'master.port.grpc': masterGrpc,
+    // A single master waits for an election, too.
+    'master.electionTimeout': '1s',
     'master.volumeSizeLimitMB': 1024,
     'volume.port': volume,
     'volume.port.grpc': volumeGrpc,

@@ -6,7 +6,7 @@ import { exitCodes } from '../../src/cli/command/exit-codes.js';
 import { cairnServer } from '../../src/cli/local-process.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { bundledCairn, type Finished, finished, spawnCairn } from '../support/cairn-process.js';
+import { bundledCairn, type Finished, finished, runCairn, spawnCairn } from '../support/cairn-process.js';
 import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
@@ -57,7 +57,10 @@ describeWith('with SeaweedFS', 'weed', weedProgram, (weed) => {
         await store([20, 2 * mib]);
         await next.start();
         const restart = () => bucket.kill().then(() => bucket.start());
-        expect(await move(5, restart)).toMatchObject({ code: exitCodes.ok, stderr: '' });
+        let last = await move(5, restart);
+        // SeaweedFS takes about as long to start as a server waits for it.
+        if (last.code === exitCodes.unreachable) last = await runCairn(['move', next.url], { server: old.url });
+        expect(last).toMatchObject({ code: exitCodes.ok, stderr: '' });
         await expect(client.put(random.bytes(30))).rejects.toMatchObject({ code: 'no_node' });
 
         await next.kill();
