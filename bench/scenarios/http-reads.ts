@@ -2,28 +2,26 @@
 // bare Node file server, and where it is installed nginx over the same file, with one worker as Cairn has one thread; and
 // what small reads wait while six uploads are written and synced.
 
-import { type ChildProcess, spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
 import { makeBigBlob } from '../big-blob.js';
-import { type Effort, median, type Subject } from '../harness.js';
-import { put, wrk, wrkSubject } from '../load.js';
+import type { Effort, Subject } from '../harness.js';
+import { put, wrkSubject } from '../load.js';
 import { spawnBazelRemote } from '../peers/bazel-remote.js';
 import { spawnNginx } from '../peers/nginx.js';
-import { closeAll, endWithUs, type ServerProcess, spawnBareFileServer } from '../processes.js';
-import { describeMissing, findProgram, missingPrograms, type Program } from '../programs.js';
+import { closeAll, type ServerProcess, spawnBareFileServer } from '../processes.js';
+import { findProgram, missingPrograms, type Program } from '../programs.js';
 import { compare } from '../report.js';
 import { byDefault, defaultThreads, openCairn } from '../servers.js';
+import { readsBesideUploads } from './reads-beside-uploads.js';
 
 const mib = 1024 * 1024;
 const connections = 64;
 const rangeBytes = 64 * 1024;
-const uploadsAtOnce = 6;
 const theirName = 'bazel-remote';
-const waiting = `## Waiting: small reads while ${uploadsAtOnce} uploads are written and synced`;
 
 export interface HttpReadsSize {
   readonly mebibytes: number;
@@ -95,7 +93,12 @@ export async function httpReads(directory: string, size: HttpReadsSize, effort: 
           ...(nginx ? [load('nginx, one worker', nginx, '/large', script)] : []),
         ],
       ),
-      hasWrk ? await beside(withWorkers, smallPath, size.seconds, effort) : `${waiting}\n\n${describeMissing('wrk')}\n`,
+      await readsBesideUploads(
+        withWorkers.url + smallPath,
+        bazelRemote && bazelRemote.url + theirPath,
+        size.seconds,
+        effort,
+      ),
     ].join('\n');
   } finally {
     await closeAll(servers);
@@ -109,49 +112,4 @@ request = function()
   return wrk.format("GET", nil, { ["Range"] = "bytes=" .. start .. "-" .. (start + ${rangeBytes - 1}) })
 end
 `;
-}
-
-/** Measures small reads alone, and while uploads are written. */
-async function beside(cairn: ServerProcess, path: string, seconds: number, { runs }: Effort): Promise<string> {
-  const idle: number[] = [];
-  const busy: number[] = [];
-  const url = cairn.url + path;
-  for (let round = 0; round < runs; round++) {
-    const alone = await wrk({ url, connections: 4, seconds });
-    idle.push(alone.p99Milliseconds);
-    const uploads = startUploads(cairn.url);
-    busy.push((await wrk({ url, connections: 4, seconds })).p99Milliseconds);
-    uploads.kill();
-  }
-  const ratio = median(busy) / median(idle);
-  return [
-    waiting,
-    '',
-    'GETs of 4 KiB from wrk, 4 connections; POSTs of 16 MiB from a Node process, durable. The server runs as it does by default.',
-    '',
-    '| 99 of 100 within | median | ratio | budget |',
-    '|---|---:|---:|---|',
-    `| alone | ${median(idle).toFixed(2)} ms | 1.00 | |`,
-    `| beside uploads | ${median(busy).toFixed(2)} ms | ${ratio.toFixed(2)} | ≤ 3${ratio > 3 ? ' **missed**' : ''} |`,
-    '',
-  ].join('\n');
-}
-
-/** POSTs new blobs of 16 MiB, in a process of its own, until that is ended. */
-function startUploads(url: string): ChildProcess {
-  const program = `
-    const { randomBytes } = require('node:crypto');
-    const piece = randomBytes(${16 * mib});
-    async function upload() {
-      for (;;) {
-        const body = Buffer.from(piece);
-        randomBytes(32).copy(body);
-        await fetch(${JSON.stringify(url)} + '/blobs', { method: 'POST', body }).then((answer) => answer.text());
-      }
-    }
-    for (let i = 0; i < ${uploadsAtOnce}; i++) upload().catch(() => process.exit(1));
-  `;
-  const child = spawn(process.execPath, ['-e', program], { stdio: 'ignore' });
-  endWithUs(child);
-  return child;
 }
