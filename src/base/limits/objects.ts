@@ -13,7 +13,7 @@ export const objectsLimits = {
   objectPartConnectionsCountMax: 16,
   /** Calls under way, most of which wait for a connection; further ones are refused. */
   objectCallsCountMax: 16_384,
-  /** How long a failed call is tried again. An answer may take longer than that by a second for each MiB of the object. */
+  /** How long a failed call is tried again, and a second more for each MiB that it sends. So much more may a long answer take, too. */
   objectCallMillisecondsMax: 20_000,
   objectMillisecondsPerMebibyte: 1000,
   /** Silence after which an attempt is given up; it doubles, so that a server that is always slow is heard out in the end. */

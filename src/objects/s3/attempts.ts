@@ -34,14 +34,15 @@ export interface AttemptParts {
 
 /**
  * Returns what the first successful attempt does. Any error but a `FailedAttempt` ends it, and so does a `FailedAttempt` after
- * `objectCallMillisecondsMax`. An attempt should be given up after the silence that it is told, and when the signal is raised.
+ * `millisecondsMax`. An attempt should be given up after the silence that it is told, and when the signal is raised.
  */
 export async function repeatAttempts<T>(
   { clock, random }: AttemptParts,
   signal: AbortSignal,
   attempt: (silenceMillisecondsMax: number) => Promise<T>,
+  millisecondsMax: number = limits.objectCallMillisecondsMax,
 ): Promise<T> {
-  const end = clock.monotonic() + limits.objectCallMillisecondsMax;
+  const end = clock.monotonic() + millisecondsMax;
   const { first, most } = limits.objectSilenceMilliseconds;
   for (let failures = 0; ; failures++) {
     const left = end - clock.monotonic();

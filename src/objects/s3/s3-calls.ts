@@ -67,14 +67,15 @@ export class S3Calls {
     const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
     signal?.addEventListener('abort', cancel);
     this.#underWay.add(ending);
-    const stopTimer = this.#parts.clock.after(longestMilliseconds(request), () =>
+    const { body = [], answerBytes = 0 } = request;
+    const stopTimer = this.#parts.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
       ending.abort(new FailedAttempt('the answer takes too long')),
     );
     try {
-      const hash = await this.#hashBody(request.body ?? []);
-      return await repeatAttempts(this.#parts, ending.signal, (silence) =>
-        this.#attempt(request, hash, accept, silence, ending.signal),
-      );
+      const hash = await this.#hashBody(body);
+      const attempt = (silence: number) => this.#attempt(request, hash, accept, silence, ending.signal);
+      // How long an answer is nobody knows, so it does not count: a small read would wait for minutes where nothing answers.
+      return await repeatAttempts(this.#parts, ending.signal, attempt, millisecondsFor(sizeOf(body)));
     } catch (error) {
       throw this.#withPlace(error, request);
     } finally {
@@ -181,8 +182,7 @@ export class S3Calls {
   }
 }
 
-function longestMilliseconds({ body = [], answerBytes = 0 }: S3Request): number {
-  const bytes = sizeOf(body) + answerBytes;
+function millisecondsFor(bytes: number): number {
   return limits.objectCallMillisecondsMax + (bytes / 2 ** 20) * limits.objectMillisecondsPerMebibyte;
 }
 

@@ -124,6 +124,18 @@ describe('what fails is repeated', () => {
       expect(error.message).toContain(part);
   });
 
+  it('a long body has more time than a short one', async () => {
+    let now = 0;
+    const cutLate: Script = (_, index) => {
+      now += 25_000;
+      return index % 2 === 0 ? 'cut' : stored;
+    };
+    const { server, store } = await open(cutLate, { clock: { ...hasty, monotonic: () => now } });
+    await store.put('long', [new Uint8Array(8 * mib)]);
+    expect(server.requests.length).toBe(2);
+    expect(errorCode(await failed(store.put('short', [new Uint8Array(1)])))).toBe('unavailable');
+  });
+
   it('not before the server wants to be asked', async () => {
     const pauses: number[] = [];
     const after: Clock['after'] = (milliseconds, call) => {
