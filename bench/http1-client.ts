@@ -12,6 +12,7 @@ export interface Http1Client {
 
 const headEnd = Buffer.from('\r\n\r\n');
 
+/** For use at once: the server closes connections on which nothing is said. */
 export async function openConnections(url: string, count: number): Promise<Http1Client> {
   const { hostname, port } = new URL(url);
   const sockets = new Set<Socket>();
@@ -19,14 +20,12 @@ export async function openConnections(url: string, count: number): Promise<Http1
     const socket = connect({ port: Number(port), host: hostname, noDelay: true });
     sockets.add(socket);
     await once(socket, 'connect');
-    return socket.once('close', () => sockets.delete(socket));
+    return socket;
   };
   const free = await Promise.all(Array.from({ length: count }, open));
   return {
     async send(request) {
-      const kept = free.pop()!;
-      // The server closes those that nobody has used for a while.
-      const socket = kept.writable ? kept : await open();
+      const socket = free.pop()!;
       socket.write(request);
       const body = await answerOf(socket);
       free.push(socket);

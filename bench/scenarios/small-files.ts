@@ -16,7 +16,6 @@ const formsAtOnce = 4;
 
 export async function smallFiles(directory: string, fileCount: number): Promise<Scenario> {
   const cairn = await openCairn(join(directory, 'served'), defaultThreads);
-  const client = await openConnections(cairn.url, clients);
   const plain = join(directory, 'files');
   await mkdir(plain);
 
@@ -41,10 +40,11 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
         });
       },
       async run() {
+        const client = await openConnections(cairn.url, width);
         await concurrently(width, requests.length, async (index) => {
           const answer = await client.send(requests[index]!);
           if (answer.includes('"failed":') && !answer.includes('"failed":0,')) throw new Error(`not stored: ${answer}`);
-        });
+        }).finally(client.close);
         return fileCount;
       },
     };
@@ -72,9 +72,6 @@ export async function smallFiles(directory: string, fileCount: number): Promise<
       ),
       posting(`POST /files, one file a form, ${clients} connections`, '/api/v1/files', 1, clients),
     ],
-    close: async () => {
-      client.close();
-      await cairn.close();
-    },
+    close: cairn.close,
   };
 }
