@@ -312,7 +312,11 @@ async function withParts(body: (parts: Omit<FaceWorkersParts, 'onFailure'>) => P
           retaining: store,
           numbers: newSharedNumbers(),
           maintenance: { refuseWrites: () => {} },
-          files: { find: () => Promise.reject(new Error('there are no files')), hold: () => () => {} },
+          files: {
+            find: () => Promise.reject(new Error('there are no files')),
+            upload: () => Promise.reject(new Error('there are no files')),
+            hold: () => () => {},
+          },
           gate: openGate,
           admit: () => everybody,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
