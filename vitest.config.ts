@@ -24,7 +24,7 @@ const secondsEach = Number(process.env.CAIRN_SECONDS ?? 0);
 const long = [
   'api/rpc/{buf-curl,rpc-handler.ended-calls}',
   'bench/quick',
-  'bucket/{bucket-store,held-parts}.simulated',
+  'bucket/bucket-store.{simulated,simulated-holds}',
   'cli/{backup,move}',
   'cli/checkout/checkout.interrupt',
   'cli/cluster',
