@@ -189,7 +189,7 @@ describe('workers', () => {
     expect(await post(small)).toMatchObject({ data: { file_id, file_name: 'film', version: 2, chunks } });
     expect(await post(small, '?if_exists=fail')).toMatchObject({ status: 409, details: { file_id } });
     expect(await post(small, '', { 'if-none-match': '*' })).toMatchObject({ status: 412 });
-    expect(await post(small, '', { 'cairn-copies': '2' })).toMatchObject({ status: 503 });
+    expect(await post(small, '', { 'cairn-copies': '2' })).toMatchObject({ status: 412 });
     const info = await (await fetch(`${api}/files/${file_id}/info`)).json();
     expect(info).toMatchObject({ data: { version: 2, content_type: 'video/mp4' } });
 
