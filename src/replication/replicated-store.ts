@@ -40,6 +40,7 @@ import { NodeWrites } from './node-writes.js';
 import { openNearest } from './open-nearest.js';
 import { spreadBlob, writeBlob } from './write-blob.js';
 import { writeManyCopies } from './write-copies.js';
+import { resultAfter } from './write-outcome.js';
 
 export interface ReplicatedStoreParts {
   readonly map: ClusterMap;
@@ -88,7 +89,7 @@ export class ReplicatedStore implements BlobStore {
   /** Takes a blob that was written to this node's own store alone to all that should have it. */
   async spread(written: WriteResult, options: Pick<WriteOptions, 'part' | 'signal'> = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return this.#tracked(spreadBlob(this.#parts, written, options));
+    return resultAfter([written], await this.#tracked(spreadBlob(this.#parts, written, options)));
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {

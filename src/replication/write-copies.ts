@@ -16,7 +16,7 @@ import { type GroupNodesParts, groupAt, wakeSpared, writersOf } from './group-no
 import type { NodeWrites } from './node-writes.js';
 import { noteMissed } from './note-missed.js';
 import { copiesNeeded, majority } from './placement.js';
-import { failureOf, hasMoved, resultOf, verdictOn } from './write-outcome.js';
+import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from './write-outcome.js';
 
 export interface WriteCopiesParts extends GroupNodesParts {
   readonly behind: Pick<BehindRows, 'note'>;
@@ -64,13 +64,16 @@ async function writeToAll(
   const isEnough = verdictOn(group, needed, copies) === 'enough';
   if (!isEnough && !isLast && (wakeSpared(parts, group, copies) || hasMoved(copies))) {
     if (hasMoved(copies)) await nextPlacementAfter(parts, placementRevision);
-    return writeToAll(parts, hash, { ...options, isLast: true }, writerFor);
+    return resultAfter(copies.done.values(), await writeToAll(parts, hash, { ...options, isLast: true }, writerFor));
   }
   // Also where more were wanted: whoever wants fewer finds this blob, and relies on it.
   if (verdictOn(group, majority(group), copies) === 'enough') {
     refuseWhenCutOff(map);
     const [isOnMost] = await noteMissed(parts, [{ hash, done: copies.done }]);
-    if (!isOnMost) return writeToAll(parts, hash, options, () => copyFrom(parts, copies.done, options));
+    if (!isOnMost) {
+      const result = await writeToAll(parts, hash, options, () => copyFrom(parts, copies.done, options));
+      return resultAfter(copies.done.values(), result);
+    }
   }
   if (!isEnough) throw failureOf(copies.failed, signal);
   return resultOf(group, copies.done);
@@ -174,7 +177,10 @@ async function writeManyToAll(
   if (again.length === 0) return answers;
   if (again.some((at) => hasMoved(results[at]!))) await nextPlacementAfter(parts, placementRevision);
   const some = again.map((at) => blobs[at]!);
-  for (const [i, answer] of (await writeManyToAll(parts, some, options, true)).entries()) answers[again[i]!] = answer;
+  for (const [i, answer] of (await writeManyToAll(parts, some, options, true)).entries()) {
+    const at = again[i]!;
+    answers[at] = answer instanceof CairnError ? answer : resultAfter(results[at]!.done.values(), answer);
+  }
   return answers;
 }
 

@@ -24,6 +24,13 @@ export function resultOf(group: PlacementGroup, done: ReadonlyMap<string, WriteR
   };
 }
 
+/** The answer to a write that was repeated, and may have found the copies that it had made before, or copies of these. */
+export function resultAfter(before: Iterable<WriteResult>, result: WriteResult): WriteResult {
+  const results = [...before];
+  const wasNew = 2 * results.filter(({ existed }) => !existed).length > results.length;
+  return wasNew ? { ...result, existed: false } : result;
+}
+
 /** Whether a node has refused because it keeps the blob no longer. Then it is known elsewhere where that lies now. */
 export function hasMoved({ failed }: Copies<unknown>): boolean {
   return [...failed.values()].some((error) => errorCode(error) === 'conflict');

@@ -52,6 +52,11 @@ it.each([
   expect(await holders()).toEqual(names);
 });
 
+it('calls a blob new that the others have copied from here before it is answered', async () => {
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+  expect(await store.write(upload())).toMatchObject({ existed: false, copies: 3 });
+});
+
 it('takes nothing to the others for a writer who has gone', async () => {
   const leaving = new AbortController();
   for (const name of ['b', 'c']) cluster.hanging.add(name);

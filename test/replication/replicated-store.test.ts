@@ -32,12 +32,12 @@ async function* stream(...pieces: readonly Uint8Array[]) {
 }
 
 /** Has something happen right before it is noted who has missed a write. */
-function noteAfter(event: () => void): void {
+function noteAfter(event: () => unknown): void {
   const { behind } = cluster;
   const note = behind.note.bind(behind);
   behind.note = async (missed) => {
-    event();
     behind.note = note;
+    await event();
     await note(missed);
   };
 }
@@ -80,6 +80,18 @@ describe('a write', () => {
     });
     expect(await write(store)).toMatchObject({ copies: 2 });
     expect(await holders()).toEqual(['a', 'b']);
+  });
+
+  // One with a hash is asked about first, and the event would come with that question.
+  const unasked = ways.filter(({ name }) => name !== 'a stream with a hash');
+  it.each(unasked)('of $name is new, also where it is repeated and then finds its own copies', async ({ write }) => {
+    const store = await openCluster();
+    cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: [], leaving: [] }] };
+    noteAfter(async () => {
+      for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+      cluster.placement = { bits: 0, groups: [{ replicas: names, joining: [], leaving: [] }] };
+    });
+    expect(await write(store)).toMatchObject({ existed: false, copies: 3 });
   });
 
   it.each([
