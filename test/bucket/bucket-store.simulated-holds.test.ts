@@ -1,34 +1,46 @@
 // Parts that clients hold at one node of a bucket while another collects, and that the simulation would notice if they were lost.
 
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../support/find-planted-bug.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { type PlantedBug, SimulatedBucket } from '../support/simulated-bucket.js';
 import { SimulatedNames } from '../support/simulated-names.js';
 
-/** Clients that hold and name parts, and others who collect them. Returns how often a hold was broken. */
-async function nameParts(random: SeededRandom, bug?: PlantedBug): Promise<number> {
+/** Clients that hold and name parts, and others who collect them. */
+async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug): Promise<SimulatedNames> {
   const bucket = new SimulatedBucket(random, bug);
   try {
-    await bucket.open(3, true);
+    await bucket.open(3, isCalm);
     const names = new SimulatedNames(bucket, random);
     const people = [names.client(), names.client(), names.client(), names.collector(), names.collector()];
-    const begun = bucket.until('a part to be collected', () => names.deletedCount > 0);
-    await Promise.all([begun.then(() => bucket.peace(20_000)), ...people]);
+    await Promise.all([isCalm ? bucket.peace(20_000) : bucket.nemesis(60_000), ...people]);
+    await bucket.check();
     await names.check();
-    return names.brokenHoldsCount;
+    return names;
   } finally {
     await bucket.close();
   }
 }
 
+// One test, so that `npm run test:engines` gives both kinds of lives the same half hour.
 itRandom('keeps parts that clients of any node hold or have named, and no others', 2, async (random) => {
-  expect(await nameParts(random)).toBe(0);
+  const { brokenHoldsCount, deletedCount } = await nameParts(random, true);
+  expect(brokenHoldsCount).toBe(0);
+  expect(deletedCount).toBeGreaterThan(0);
+  // Holds end when their node is taken for dead, but names stay.
+  await nameParts(random, false);
 });
 
-it('a planted bug is found: clients of other nodes hold nothing', { tags: 'long' }, async () => {
-  const isBroken = async (random: SeededRandom) =>
-    (await nameParts(random, 'clients of other nodes hold nothing')) > 0 || undefined;
-  expect(await findPlantedBug(1, isBroken)).toBeDefined();
+describe('a planted bug is found', { tags: 'long' }, () => {
+  it('clients of other nodes hold nothing', async () => {
+    const isBroken = async (random: SeededRandom) =>
+      (await nameParts(random, true, 'clients of other nodes hold nothing')).brokenHoldsCount > 0 || undefined;
+    expect(await findPlantedBug(1, isBroken)).toBe(true);
+  });
+
+  it('roots are stored in any epoch', async () => {
+    const live = async (random: SeededRandom) => void (await nameParts(random, false, 'roots are stored in any epoch'));
+    expect(String(await findPlantedBug(2, live))).toMatch(/is gone/);
+  });
 });

@@ -42,7 +42,8 @@ export type PlantedBug =
   | 'deletions wait for nobody'
   | 'objects are deleted at once'
   | 'all deletions are forgotten'
-  | 'clients of other nodes hold nothing';
+  | 'clients of other nodes hold nothing'
+  | 'roots are stored in any epoch';
 
 interface Faults extends ObjectFaults {
   readonly lost: number;
@@ -62,6 +63,8 @@ interface Machine {
 interface Process {
   readonly machine: Machine;
   isKilled: boolean;
+  /** Tells its clients that no answer will come. */
+  onKilled: () => void;
   /** Until then it does nothing. */
   thawed: Promise<void>;
   isFrozen: boolean;
@@ -123,7 +126,7 @@ export class SimulatedBucket {
 
   #start(machine: Machine = { fs: new FaultFileSystem(), index: undefined }): Process {
     const process: Process = {
-      machine,
+      ...{ machine, onKilled: () => {} },
       ...{ isKilled: false, thawed: Promise.resolve(), isFrozen: false, store: undefined, node: undefined },
     };
     this.#run(process).catch((error: unknown) => {
@@ -181,7 +184,10 @@ export class SimulatedBucket {
       needed: new NeededBlobs({ kv, clock, kinds: [pinRoots(store)] }),
       ...{ clock, holds, kv, shared: () => store },
     });
-    process.node = { retaining, holds, pins: new Pins({ store, retention: retaining, kv, clock }) };
+    const killed = new Promise<void>((resolve) => {
+      process.onKilled = resolve;
+    });
+    process.node = { retaining, holds, killed, pins: new Pins({ store, retention: retaining, kv, clock }) };
     process.store = store;
   }
 
@@ -277,6 +283,9 @@ export class SimulatedBucket {
     if (this.#bug === 'changes are made twice') {
       return { ...txn, compares: txn.compares?.filter(({ key }) => !keyName(key).includes('bucket/last/')) };
     }
+    if (this.#bug === 'roots are stored in any epoch') {
+      return { ...txn, compares: txn.compares?.filter(({ key }) => keyName(key) !== 'retain/epoch') };
+    }
     const removal = txn.success.find((change) => change.kind === 'put' && keyName(change.key).includes('order/leave/'));
     if (this.#bug !== 'deletions wait for nobody' || removal?.kind !== 'put') return txn;
     const id = keyName(removal.key).slice(`${orderPrefix}leave/`.length);
@@ -369,6 +378,7 @@ export class SimulatedBucket {
           await store?.close();
         }
         process.isKilled = true;
+        process.onKilled();
         this.#processes[at] = this.#start(what === 0 ? process.machine : undefined);
         await this.until('a new node to begin', () => this.#processes[at]!.store !== undefined);
       } else {

@@ -22,7 +22,10 @@ export interface NamedBlobs {
   anyNode(): NamingNode;
 }
 
-export type NamingNode = Pick<SimulatedNode, 'retaining' | 'holds' | 'pins'>;
+export interface NamingNode extends Pick<SimulatedNode, 'retaining' | 'holds' | 'pins'> {
+  /** Resolves when its process is gone, if calls never end then. */
+  readonly killed?: Promise<void>;
+}
 
 interface Part {
   readonly bytes: Uint8Array;
@@ -52,7 +55,9 @@ export class SimulatedNames {
 
   async client(): Promise<void> {
     await this.#repeat(async (node) => {
-      await (this.#random.chance(0.6) ? this.#name(node) : this.#unname(node));
+      // With many names every part has one, and there is nothing to collect.
+      const isNaming = this.#named.size <= this.#random.below(8);
+      await (isNaming ? this.#name(node) : this.#unname(node));
       if (this.#random.chance(0.02)) await this.#keep(node);
       if (this.#cluster.agreesOnOrders && this.#random.chance(0.2)) await this.#delete(node);
       await this.#read(node);
@@ -71,9 +76,11 @@ export class SimulatedNames {
   async #repeat(work: (node: NamingNode) => Promise<void>): Promise<void> {
     const { clock } = this.#cluster;
     while (!this.#cluster.isOver) {
-      await work(this.#cluster.anyNode()).catch((error: unknown) => {
+      const node = this.#cluster.anyNode();
+      const worked = work(node).catch((error: unknown) => {
         if (!lossCodes.includes(errorCode(error))) throw error;
       });
+      await Promise.race([worked, node.killed ?? worked]);
       await sleep(clock, this.#random.between(0, 100));
     }
   }
@@ -101,7 +108,6 @@ export class SimulatedNames {
   }
 
   async #unname({ pins }: NamingNode): Promise<void> {
-    if (this.#named.size === 0) return;
     const name = this.#random.pick([...this.#named.keys()]);
     this.#named.delete(name);
     await pins.remove(name);
