@@ -1,6 +1,7 @@
 // Blobs that a sweep has had this node hide from all who would rely on them, until it is decided whether they are deleted. Who asks
 // waits for that, and who stores one of them spares it. A sweep that is not heard of again ends by itself, and spares its blobs.
 
+import { setMaxListeners } from 'node:events';
 import { type Clock, sleep } from '../base/clock.js';
 import type { DeletionCause } from '../base/deletion-cause.js';
 import type { BlobHash } from '../base/digest.js';
@@ -43,6 +44,8 @@ export class CondemnedBlobs {
   /** To be called before it is looked up which blobs may go, so that other threads ask from then on. */
   begin(name: string, cause: DeletionCause): void {
     const sweep: Sweep = { cause, blobs: new Map(), ending: new AbortController() };
+    // Any number of calls may wait for its end.
+    setMaxListeners(0, sweep.ending.signal);
     this.#sweeps.set(name, sweep);
     this.#tellCount();
     void this.#endWhenLost(name, sweep);
