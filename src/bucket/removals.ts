@@ -112,10 +112,10 @@ export class Removals {
       for (const hash of await this.#countedOn(terms, hashes)) own.blobs.delete(hashKey(hash));
       return {
         has: (hash) => own.blobs.has(hashKey(hash)),
-        end: (going) => this.#end(id, own, roster, going).finally(() => order.leaving.end(own.id)),
+        end: (going) => this.#end(id, own, roster, going).finally(() => order.endOwnRemoval(own.id)),
       };
     } catch (error) {
-      order.leaving.end(own.id);
+      order.endOwnRemoval(own.id);
       if (roster === undefined) void this.#withdraw(id);
       throw error;
     }

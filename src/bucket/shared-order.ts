@@ -212,6 +212,12 @@ export class SharedOrder {
     this.#witnesses.delete(name);
   }
 
+  /** Ends a removal as this node alone knows it. No revision may follow that would wake those who wait for its blobs. */
+  endOwnRemoval(id: string): void {
+    this.leaving.end(id);
+    this.#changed();
+  }
+
   /** Resolves when everything has been applied that was answered to anybody before the call. */
   async catchUp(): Promise<void> {
     this.#nextQuestion ??= this.#ask();
@@ -227,17 +233,17 @@ export class SharedOrder {
     await this.until(() => this.#applied >= revision);
   }
 
-  /** Waits until it is true, which may change with every revision. Fails with `unavailable` when that takes too long. */
+  /** Waits until it is true, which may change with every revision or removal. Fails with `unavailable` when that takes too long. */
   async until(isTrue: () => boolean, milliseconds: number = limits.bucketPatienceMilliseconds): Promise<void> {
     const isOver = () => this.#stopping.signal.aborted;
-    const onChange = (listener: () => void) => this.onChange(listener);
+    const onChange = (listener: () => void) => this.#onChange(listener);
     const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#parts.clock, milliseconds);
     if (isOver()) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
     if (!isInTime) throw new CairnError('unavailable', 'the other nodes, or what they share, take too long');
   }
 
-  /** Calls back after every revision. Returns a function that stops that. */
-  onChange(listener: () => void): () => void {
+  /** Returns a function that stops the calls. */
+  #onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }

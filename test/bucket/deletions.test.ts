@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import { type BlobHash, hashesEqual } from '../../src/base/digest.js';
 import { type BlobUse, noUse } from '../../src/bucket/blob-use.js';
 import { BucketNodes } from '../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
 
 it('lets blobs go for want of use that no client of any node has used, and no parts', async () => {
@@ -28,6 +29,27 @@ it('lets blobs go for want of use that no client of any node has used, and no pa
     await nodes.start();
     used.length = 0;
     expect((await (await first.condemn(blobs, { unusedSeconds: 60 })).end(blobs)).deleted).toEqual([]);
+  } finally {
+    await nodes.close();
+  }
+});
+
+it.each([1, 2])('answers who has waited for a deletion, though nothing happens after it: %i nodes', async (count) => {
+  const nodes = await BucketNodes.open();
+  try {
+    const objects = new MemoryObjectStore(nodes.objects);
+    const quiet = { maintenanceIntervalMilliseconds: 3_600_000 };
+    const store = await nodes.start({ objects, ...quiet });
+    if (count > 1) await nodes.start(quiet);
+    const { hash } = (await store.write(Buffer.from('soon gone'))).digest;
+    const put = objects.put.bind(objects);
+    let asked: Promise<unknown> | undefined;
+    objects.put = (...object) => {
+      asked ??= Promise.all([store.open(hash), store.stat([hash], { kept: true })]);
+      return put(...object);
+    };
+    expect(await store.delete([hash])).toEqual([true]);
+    expect(await asked).toEqual([undefined, [undefined]]);
   } finally {
     await nodes.close();
   }
