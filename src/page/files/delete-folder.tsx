@@ -10,6 +10,14 @@ import { useSession } from '../state/session.js';
 import { storedTurn } from '../uploads/uploads.js';
 import { folderOf } from './folders.js';
 
+/** Twice the connections that a browser has to one server, so that these seldom rest. */
+const deletedAtOnceCount = 12;
+
+/** Somebody else may have deleted a file a moment ago. */
+function unlessGone(error: unknown): void {
+  if (!(error instanceof CairnError && error.code === 'not_found')) throw error;
+}
+
 export function DeleteFolder({ folder }: { readonly folder: string }) {
   const texts = useTexts();
   const { files } = useSession();
@@ -22,12 +30,11 @@ export function DeleteFolder({ folder }: { readonly folder: string }) {
     for (let done = 0; ; ) {
       const page = await files.list({ prefix: folder, pageSize: 100 });
       if (page.files.length === 0) break;
-      for (const { file_id: id } of page.files) {
-        setLeft({ done: done++, all: Math.max(total, done) });
-        // Somebody else may have deleted it a moment ago.
-        await files.delete(id).catch((error: unknown) => {
-          if (!(error instanceof CairnError && error.code === 'not_found')) throw error;
-        });
+      for (let at = 0; at < page.files.length; at += deletedAtOnceCount) {
+        const some = page.files.slice(at, at + deletedAtOnceCount);
+        setLeft({ done, all: Math.max(total, done + some.length) });
+        await Promise.all(some.map(({ file_id: id }) => files.delete(id).catch(unlessGone)));
+        done += some.length;
       }
     }
     goTo('files', folderOf(folder.slice(0, -1)));
