@@ -18,6 +18,7 @@ import { collection } from './scenarios/collection.js';
 import { cores } from './scenarios/cores.js';
 import { elections } from './scenarios/elections.js';
 import { fileClients } from './scenarios/file-clients.js';
+import { fileDeletions } from './scenarios/file-deletions.js';
 import { fileEdits } from './scenarios/file-edits.js';
 import { findMissing } from './scenarios/find-missing.js';
 import { downloads, uploads } from './scenarios/grpc-streams.js';
@@ -108,6 +109,7 @@ const thousand = { clients: 1000, blobMebibytes: 64, seconds: 10, isTogether: fa
 const parts: Readonly<Record<string, (directory: string) => Promise<string>>> = {
   'small-writes': (directory) => compare(smallWrites(directory, quick ? 256 : 8192), effort),
   'small-files': (directory) => compare(smallFiles(directory, quick ? 256 : 16_000), effort),
+  'file-deletions': (directory) => compare(fileDeletions(directory, quick ? 64 : 4000), effort),
   'http-writes': (directory) => compare(httpWrites(directory, quick ? 5000 : 40_000, quick ? 0.2 : 2), effort),
   downloads: (directory) => compare(downloads(directory, quick ? 4 : 1024), effort),
   uploads: (directory) => compare(uploads(directory, quick ? 4 : 256), effort),
