@@ -7,10 +7,10 @@ import type { BlobHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { checkKeepRule, type KeepRule, unkept } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
-import { nextKey, prefixRange, unchanged } from '../meta/keys.js';
-import type { KeyRange, KeyValue } from '../meta/kv.js';
-import { readCounts, sumCounts } from './file-counts.js';
+import { prefixRange, unchanged } from '../meta/keys.js';
+import { isTooFew, readCounts, sumCounts } from './file-counts.js';
 import type { FileCounts, FileInfo, PageOf, PageRequest } from './file-info.js';
+import { FileRemover } from './file-remover.js';
 import { manifestsNeed } from './file-roots.js';
 import {
   decodeCounts,
@@ -40,11 +40,17 @@ export interface PruneOptions {
 export class FileCatalog {
   readonly #parts: VersionAdderParts;
   readonly #adder: VersionAdder;
+  readonly #remover: FileRemover;
   readonly #marks = new ListMarks();
 
   constructor(parts: VersionAdderParts) {
     this.#parts = parts;
     this.#adder = new VersionAdder(parts);
+    this.#remover = new FileRemover({
+      ...{ kv: parts.kv, adder: this.#adder },
+      read: (fileId) => this.#readById(fileId),
+      letGo: (manifests) => this.#letGo(manifests),
+    });
   }
 
   /** See `VersionAdder.add`. */
@@ -169,51 +175,8 @@ export class FileCatalog {
   }
 
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
-  async delete(fileId: string, when?: Condition): Promise<void> {
-    const versions = prefixRange(fileKeys.versions(fileId));
-    let manifests: BlobHash[] = [];
-    const isGone = await this.#adder.change(async () => {
-      const { item, row } = await this.#readById(fileId);
-      when?.(fileInfo(row, row.latest));
-      const counts = await readCounts(this.#parts.kv, fileId);
-      const isOneDelete = row.versions <= limits.kvDeletedCountMax;
-      if (isOneDelete) manifests = await this.#manifests(versions);
-      const less = { files: -1, versions: -row.versions, chunks: -row.chunks, bytes: -row.bytes };
-      const left = sumCounts(counts.counts, less);
-      if (isTooFew(left)) return undefined;
-      const { succeeded } = await this.#parts.kv.txn({
-        compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
-        success: [
-          { kind: 'delete', range: { start: fileKeys.byId(fileId) } },
-          { kind: 'delete', range: { start: fileKeys.byName(row.name) } },
-          { kind: 'put', key: counts.key, value: encodeCounts(left) },
-          ...(isOneDelete ? [{ kind: 'delete', range: versions } as const] : []),
-        ],
-      });
-      return succeeded ? isOneDelete : undefined;
-    });
-    if (isGone) this.#letGo(manifests);
-    // If there are more versions than one transaction can delete, they are deleted after the file, when nobody can find them any more.
-    for (let more = !isGone; more; ) {
-      const page = await this.#parts.kv.range(versions);
-      const [first, last] = [page.items[0], page.items.at(-1)];
-      if (first === undefined || last === undefined) return;
-      await this.#parts.kv.txn({ success: [{ kind: 'delete', range: { start: first.key, end: nextKey(last.key) } }] });
-      this.#letGo(page.items.map(manifestOf));
-      more = page.more;
-    }
-  }
-
-  async #manifests(versions: KeyRange): Promise<BlobHash[]> {
-    const roots: BlobHash[] = [];
-    let after: Uint8Array | undefined;
-    for (let more = true; more; ) {
-      const page = await this.#parts.kv.range(versions, { after });
-      roots.push(...page.items.map(manifestOf));
-      after = page.items.at(-1)?.key;
-      more = page.more;
-    }
-    return roots;
+  delete(fileId: string, when?: Condition): Promise<void> {
+    return this.#remover.delete(fileId, when);
   }
 
   #letGo(manifests: readonly BlobHash[]): void {
@@ -251,17 +214,8 @@ export class FileCatalog {
   }
 }
 
-function manifestOf({ value }: KeyValue): BlobHash {
-  return decodeVersionRow(value).manifest.root;
-}
-
 function isFileId(text: string): boolean {
   return /^f_[0-9a-f]{12,64}$/.test(text);
-}
-
-/** The counts are later than the file that was subtracted: another change came in between. */
-function isTooFew({ files, versions, chunks, bytes }: FileCounts): boolean {
-  return Math.min(files, versions, chunks, bytes) < 0;
 }
 
 function notFound(message: string, fileId: string, version?: number): CairnError {

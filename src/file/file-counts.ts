@@ -27,3 +27,8 @@ export function sumCounts(a: FileCounts, b: FileCounts): FileCounts {
     bytes: a.bytes + b.bytes,
   };
 }
+
+/** The counts are later than the file that was subtracted: another change came in between. */
+export function isTooFew({ files, versions, chunks, bytes }: FileCounts): boolean {
+  return Math.min(files, versions, chunks, bytes) < 0;
+}

@@ -338,7 +338,8 @@ describe('files', () => {
     }));
 
   it('go once when two delete or prune them at the same moment', () =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, parts }) => {
+      const { kv } = parts;
       const { fileId } = await files.upload('notes', seededRandom(1).bytes(50_000));
       await files.upload('notes', text('short'));
       const get = kv.get.bind(kv);
@@ -353,7 +354,7 @@ describe('files', () => {
       };
       beside(() => files.prune(fileId, { last: 1 }));
       expect(await files.prune(fileId, { last: 1 })).toEqual([]);
-      beside(() => files.delete(fileId));
+      beside(() => new FileService(parts).delete(fileId));
       await expect(files.delete(fileId)).rejects.toMatchObject({ code: 'not_found' });
       expect(await files.counts()).toMatchObject({ files: 0, versions: 0, chunks: 0, bytes: 0 });
     }));

@@ -55,6 +55,8 @@ export const filesLimits = {
   versionsAddedAtOnceCountMax: 32,
   /** Versions in all transactions that are made at the same time. */
   versionsTakenAtOnceCountMax: 512,
+  /** Files that one transaction deletes. Each takes three operations, of `kvOperationsCountMax`. */
+  filesDeletedAtOnceCountMax: 32,
   /**
    * Attempts at a change of a file or a tree's name that conflicts with other changes, and the pauses between them: some seconds, since
    * other servers do not wait for whoever they outrun.
