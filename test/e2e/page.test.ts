@@ -75,26 +75,27 @@ describeWith('the page in Chromium', 'chromium-headless-shell', browserPath, (pa
       }
     }));
 
-  it('deletes a folder of more files than a list has, and none beside it', async () => {
-    const { server, url } = await serve();
-    try {
-      const files = new FileClient({ addresses: [url] });
-      const inside = Array.from({ length: 130 }, (_, i) => `notes/${i % 2 ? 'old/' : ''}${i}.txt`);
-      const beside = ['notes.txt', 'notes2/a.txt'];
-      await Promise.all([...inside, ...beside].map((name) => files.upload(name, Buffer.from(name))));
-      const { page, complaints } = await openPage(browser, url);
-      await page.getByRole('link', { name: 'notes', exact: true }).click();
-      await page.getByRole('button', { name: 'Delete folder' }).click();
-      await page.getByRole('dialog').getByText('130 files').waitFor();
-      await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
-      await page.getByRole('link', { name: 'notes.txt' }).waitFor();
-      expect((await files.list()).files.map(({ file_name: name }) => name)).toEqual(beside);
-      expect(complaints).toEqual([]);
-      await page.context().close();
-    } finally {
-      await server.close();
-    }
-  });
+  it('deletes a folder of more files than a list has, and none beside it', () =>
+    withDirectory(async (directory) => {
+      const { server, url } = await serve(undefined, { data: join(directory, 'data') });
+      try {
+        const files = new FileClient({ addresses: [url] });
+        const inside = Array.from({ length: 130 }, (_, i) => `notes/${i % 2 ? 'old/' : ''}${i}.txt`);
+        const beside = ['notes.txt', 'notes2/a.txt'];
+        await Promise.all([...inside, ...beside].map((name) => files.upload(name, Buffer.from(name))));
+        const { page, complaints } = await openPage(browser, url);
+        await page.getByRole('link', { name: 'notes', exact: true }).click();
+        await page.getByRole('button', { name: 'Delete folder' }).click();
+        await page.getByRole('dialog').getByText('130 files').waitFor();
+        await page.getByRole('dialog').getByRole('button', { name: 'Delete' }).click();
+        await page.getByRole('link', { name: 'notes.txt' }).waitFor();
+        expect((await files.list()).files.map(({ file_name: name }) => name)).toEqual(beside);
+        expect(complaints).toEqual([]);
+        await page.context().close();
+      } finally {
+        await server.close();
+      }
+    }));
 
   it('goes on with an upload when the server is back', () =>
     withDirectory(async (directory) => {
