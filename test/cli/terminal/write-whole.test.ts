@@ -127,7 +127,11 @@ describe('writeWhole without the rights of root', () => {
     if (!isRoot) return;
     chownSync(directory, 65534, 65534);
     process.seteuid!(65534);
-    return () => process.seteuid!(0);
+  });
+
+  // Before the directory is removed: if that failed, the next files of this process would run as nobody.
+  afterEach(() => {
+    if (isRoot) process.seteuid!(0);
   });
 
   it('writes into a file in a directory that takes no other', async () => {
