@@ -212,7 +212,7 @@ export class SharedOrder {
     this.#witnesses.delete(name);
   }
 
-  /** Ends a removal as this node alone knows it. No revision may follow that would wake those who wait for its blobs. */
+  /** Ends a removal as this node alone knows it, and wakes those who wait for its blobs: perhaps no revision follows. */
   endOwnRemoval(id: string): void {
     this.leaving.end(id);
     this.#changed();
