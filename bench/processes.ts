@@ -65,25 +65,25 @@ export async function spawnPeer(
   const program = findProgram(name);
   if (program === undefined) return undefined;
   // nginx has a child of its own, which a signal that cannot be caught would leave behind.
-  const { child, complaints } = launch(program, args, {}, 'SIGTERM');
+  const { child, ending } = launch(program, args, {}, 'SIGTERM');
   for (;;) {
     const answer = await fetch(readyUrl).catch(() => undefined);
     await answer?.arrayBuffer();
     if (answer !== undefined) break;
-    if (hasEnded(child)) throw new Error(`${name} ended before it was ready: ${complaints()}`);
+    if (hasEnded(child)) throw new Error(`${name} ended before it was ready, ${await ending}`);
     await sleep(20);
   }
   return handleOf(child, new URL(readyUrl).origin);
 }
 
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<ServerProcess> {
-  const { child, complaints } = launch(process.execPath, args, env);
+  const { child, ending } = launch(process.execPath, args, env);
   const url = await readUrl(child);
-  if (url === undefined) throw new Error(`the server ended before it was ready: ${complaints()}`);
+  if (url === undefined) throw new Error(`the server ended before it was ready, ${await ending}`);
   return handleOf(child, url);
 }
 
-/** Starts a program. `complaints` answers the end of what it has written to standard error. */
+/** Starts a program. `ending` tells how it has ended, and the last that it wrote to standard error. */
 function launch(
   program: string,
   args: readonly string[],
@@ -96,7 +96,12 @@ function launch(
     said = (said + text).slice(-4096);
   });
   endWithUs(child, signal);
-  return { child, complaints: () => said };
+  const ending = new Promise<string>((resolve) => {
+    child.once('close', (code, fatal) =>
+      resolve(`${fatal === null ? `with exit code ${code}` : `by ${fatal}`}: ${said}`),
+    );
+  });
+  return { child, ending };
 }
 
 const running = new Map<ChildProcess, NodeJS.Signals>();
