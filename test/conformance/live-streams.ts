@@ -24,7 +24,8 @@ async function openOver(kv: KvStore, count = 1, plain = new MemoryStore()) {
   return { ...retained, nodes, streams: nodes[0]! };
 }
 
-const never = new AbortController().signal;
+/** One for each reader, as in a server: Node warns when more than ten wait on one signal. */
+const never = () => new AbortController().signal;
 const record = (text: string, timestamp = 0, isMetadata = false): StreamRecord => ({
   ...{ timestamp, isMetadata },
   bytes: Buffer.from(text),
@@ -34,13 +35,13 @@ const shown = ({ bytes, timestamp, isMetadata, offset }: PlacedRecord) =>
 
 async function recordsOf(streams: LiveStreams, key: string, part: StreamPart = { start: 0 }): Promise<string[]> {
   const all: string[] = [];
-  for await (const some of streams.records(await streams.find(key), part, never)) all.push(...some.map(shown));
+  for await (const some of streams.records(await streams.find(key), part, never())) all.push(...some.map(shown));
   return all;
 }
 
 async function textOf(streams: LiveStreams, key: string, part: StreamPart = { start: 0 }): Promise<string> {
   const pieces: Uint8Array[] = [];
-  for await (const bytes of streams.bytes(await streams.find(key), part, never)) pieces.push(bytes);
+  for await (const bytes of streams.bytes(await streams.find(key), part, never())) pieces.push(bytes);
   return Buffer.concat(pieces).toString();
 }
 
@@ -78,7 +79,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     const want = ['0!head@5', '4:one@7', '7:two@-3', '10:three@9'];
     expect(await Promise.all(following)).toEqual([want, ['5:ne@7', ...want.slice(2)]]);
 
-    const { blob } = await relay.settled(await relay.find('a/b'), never);
+    const { blob } = await relay.settled(await relay.find('a/b'), never());
     expect(hashesEqual(blob!, digestBlob(Buffer.from('headonetwothree')).hash)).toBe(true);
     await expect.poll(() => kv.count(prefixRange(textKey(streamKeys.tailsPrefix)))).toBe(0);
     await collector.collectAll();
@@ -195,7 +196,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     isFull = false;
     const other = await streamsOf('other', { standsInFor: (nodeId) => nodeId === 'n0' });
     opened.push(other);
-    expect((await other.settled(await other.find('a'), never)).blob).toBeDefined();
+    expect((await other.settled(await other.find('a'), never())).blob).toBeDefined();
   });
 
   itRandom('is what was published, for every reader, whoever publishes', rounds, async (random) => {
@@ -205,7 +206,7 @@ function tests(open: (count?: number, plain?: MemoryStore) => ReturnType<typeof 
     const readers: Promise<void>[] = [];
     const read = async (node: LiveStreams, from: number, firstIndex: number) => {
       let at = firstIndex;
-      for await (const some of node.records(await node.find('a'), { start: from }, never)) {
+      for await (const some of node.records(await node.find('a'), { start: from }, never())) {
         for (const one of some) if (shown(one) !== all[at++]) throw new Error(`${shown(one)} is not ${all[at - 1]}`);
         if (random.chance(0.1)) await new Promise(setImmediate);
       }
