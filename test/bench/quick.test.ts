@@ -16,6 +16,7 @@ it('runs every scenario to its end', async () => {
     'Small',
     'Small',
     'Small',
+    'Small',
     'Download',
     'Upload',
     'GET',
