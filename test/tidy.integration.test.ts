@@ -27,11 +27,11 @@ const clockAndRandom = ['src/base/clock.ts', 'src/base/random.ts'];
 const themedTestFolders = ['clients', 'conformance', 'e2e', 'fault', 'fuzz', 'server', 'sim', 'support'];
 /** Tests of a whole room from outside: all its parts together, or several implementations against one list of answers. */
 const roomWideTests = [
-  'test/api/rpc/buf-curl.test.ts',
-  'test/api/rpc/grpc-web.test.ts',
-  'test/blake3/vectors.test.ts',
-  'test/raft/traps.test.ts',
-  'test/bench/quick.test.ts',
+  'test/api/rpc/buf-curl.system.test.ts',
+  'test/api/rpc/grpc-web.integration.test.ts',
+  'test/blake3/vectors.unit.test.ts',
+  'test/raft/traps.unit.test.ts',
+  'test/bench/quick.system.test.ts',
 ];
 
 const files = projectFiles();
@@ -178,11 +178,23 @@ describe('files', () => {
     const strays = typeScript
       .map((file) => file.path)
       .filter(
-        (path) => /^test\/.*\.test\.ts$/.test(path) && path !== 'test/tidy.test.ts' && !roomWideTests.includes(path),
+        (path) =>
+          /^test\/.*\.test\.ts$/.test(path) &&
+          path !== 'test/tidy.integration.test.ts' &&
+          !roomWideTests.includes(path),
       )
       .filter((path) => !themedTestFolders.includes(roomOf(path)))
       .filter((path) => !existsSync(join(projectRoot, mirrored(path))));
     expect(strays).toEqual([]);
+  });
+
+  it('every test file has its tier in its name', () => {
+    const tests = typeScript.filter(
+      ({ path, text }) =>
+        /\.(test|spec)\.tsx?$/.test(path) || /^(describe|describeWith|it|itRandom|test)[.(]/m.test(text),
+    );
+    const hasTier = /^test\/.*\.(unit|integration|system)\.test\.ts$/;
+    expect(tests.map(({ path }) => path).filter((path) => !hasTier.test(path))).toEqual([]);
   });
 
   it('no package registry is named, so an install works wherever it is done', () => {
@@ -243,9 +255,9 @@ function isOnlyAName(node: SyntaxNode, parent: SyntaxNode | undefined): boolean 
   return parent?.type === 'TSTypeReference' || parent?.type === 'TSTypeQuery' || parent?.key === node;
 }
 
-/** `test/log/x.test.ts` and `test/log/x.aspect.test.ts` belong to `src/log/x.ts`. */
+/** `test/log/x.unit.test.ts` and `test/log/x.aspect.unit.test.ts` belong to `src/log/x.ts`. */
 function mirrored(testPath: string): string {
-  return testPath.replace(/^test\//, 'src/').replace(/(\.[\w-]+)?\.test\.ts$/, '.ts');
+  return testPath.replace(/^test\//, 'src/').replace(/(\.[\w-]+)?\.(unit|integration|system)\.test\.ts$/, '.ts');
 }
 
 function deadLinks(path: string): string[] {

@@ -1,4 +1,4 @@
-// cairn slice, and cairn verify with files. test/cli/checkout/verify-directory.test.ts has it with directories.
+// cairn slice, and cairn verify with files. test/cli/checkout/verify-directory.integration.test.ts has it with directories.
 
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

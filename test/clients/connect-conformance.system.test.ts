@@ -1,6 +1,6 @@
 // The conformance suite of the Connect project, against Cairn's port and general handler: Connect, gRPC and gRPC-Web over both
 // versions of HTTP. What is not claimed is named in conformance/features.yaml, with its reason; whatever is claimed passes.
-// The lane answers methods of our own alone, which the suite cannot call: `lane.differential.test.ts` holds it against the
+// The lane answers methods of our own alone, which the suite cannot call: `lane.differential.integration.test.ts` holds it against the
 // handler that is tested here.
 
 import { writeFile } from 'node:fs/promises';

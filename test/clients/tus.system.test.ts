@@ -1,4 +1,4 @@
-// A tus client of another language than that of `tus-routes.test.ts`.
+// A tus client of another language than that of `tus-routes.integration.test.ts`.
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -1,5 +1,5 @@
 // Implementations of `BlobStore`, plain and decorated, as the suite opens them. A new one is one more row. The store behind a server:
-// `test/client/remote-store.test.ts`.
+// `test/client/remote-store.integration.test.ts`.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

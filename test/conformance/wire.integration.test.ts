@@ -1,4 +1,4 @@
-// The two faces that differ most. `wire.every-face.test.ts` has all of them.
+// The two faces that differ most. `wire.every-face.system.test.ts` has all of them.
 
 import { composedWireSuite } from './wire-composed.js';
 

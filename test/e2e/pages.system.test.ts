@@ -85,7 +85,7 @@ describeWith('the pages', 'curl', curl, () => {
 
   async function run(program: string, args: readonly string[], code: string, server = url): Promise<string> {
     const here = code
-      // It starts in half the time. That of the checkout is started by newcomer.test.ts.
+      // It starts in half the time. That of the checkout is started by newcomer.system.test.ts.
       .replaceAll('bin/cairn', 'cairn')
       .replaceAll(/https?:\/\/(127\.0\.0\.1|localhost):9000/g, server)
       .replaceAll('/tmp/', `${directory}/`)
@@ -372,7 +372,7 @@ describeWith('the pages', 'curl', curl, () => {
   });
 
   it('have no command that was not tried', () => {
-    exampleWith('npm ci && npm start', 'README.md'); // by newcomer.test.ts
+    exampleWith('npm ci && npm start', 'README.md'); // by newcomer.system.test.ts
     const commands = examples.filter(({ language }) => language === '');
     expect(commands.filter((each) => !tried.has(each)).map(({ page, code }) => `${page}: ${code}`)).toEqual([]);
   });

@@ -1,5 +1,5 @@
 // Each byte of each file of a small stopped store is changed in turn, and each time the part of `cairn fsck` finds it that looks at
-// such files. Bytes of a large blob are read instead: they must never be handed out. `flipped-bytes.test.ts` tries some bytes with
+// such files. Bytes of a large blob are read instead: they must never be handed out. `flipped-bytes.integration.test.ts` tries some bytes with
 // all of fsck, and with a server.
 
 import { closeSync, openSync, writeSync } from 'node:fs';

@@ -1,5 +1,5 @@
 // What a session does with frames that no ordinary client sends, or not in this order. What ordinary clients see is tested with the
-// faces, and h2spec holds all of it against the standard (test/e2e/h2spec.test.ts).
+// faces, and h2spec holds all of it against the standard (test/clients/h2spec.system.test.ts).
 
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// What a collector learns of calls at a server. `test/e2e/replicas.test.ts` follows one over several.
+// What a collector learns of calls at a server. `test/e2e/replicas.system.test.ts` follows one over several.
 
 import { expect, it } from 'vitest';
 import { MemoryStore } from '../../src/cas/memory-store.js';

@@ -33,7 +33,7 @@ import { TurnClock } from './turn-clock.js';
 
 /**
  * Small mistakes that the simulation must notice. Changes by sessions that are over are none of them: only a name for an object that
- * others have just deleted does harm, which hardly a life has. `own-changes.test.ts` looks for them.
+ * others have just deleted does harm, which hardly a life has. `own-changes.unit.test.ts` looks for them.
  */
 export type PlantedBug =
   | 'nobody looks at the end of the order'

@@ -1,4 +1,4 @@
-// What build tools send over HTTP, and what they need to hear. `test/clients/build-tools.clients.ts` runs the tools themselves.
+// What build tools send over HTTP, and what they need to hear. `test/clients/build-tools.system.test.ts` runs the tools themselves.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// What forms make of it is in test/api/http/v1/multipart-body.test.ts, what batch downloads do in test/client/files/batch.test.ts.
+// What forms make of it is in test/api/http/v1/multipart-body.integration.test.ts, what batch downloads do in test/client/files/batch.integration.test.ts.
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';

@@ -1,4 +1,4 @@
-// Makes one unary call with bytes for messages, and prints how it ended. See ../grpc.clients.ts.
+// Makes one unary call with bytes for messages, and prints how it ended. See ../grpc.system.test.ts.
 package main
 
 import (

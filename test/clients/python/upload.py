@@ -1,4 +1,4 @@
-"""Uploads a file by tus with tuspy, in parts, and says where it went. See ../tus.clients.ts."""
+"""Uploads a file by tus with tuspy, in parts, and says where it went. See ../tus.system.test.ts."""
 
 import sys
 

@@ -1,4 +1,4 @@
-// What Nx hears when its cache cannot serve it. Everything else is in `gateways.test.ts`.
+// What Nx hears when its cache cannot serve it. Everything else is in `gateways.integration.test.ts`.
 
 import { expect, it } from 'vitest';
 import type { GatewayParts } from '../../../../src/api/gateway/gateway-parts.js';
