@@ -27,7 +27,7 @@ it('is bundled without anything of Node', () => {
   expect(page.script.match(/['"`]node:\w+|(?<!\.)\bBuffer\b|\bsetImmediate\(|__vite-browser-external/g)).toBeNull();
 });
 
-describeWith('Chromium', 'chromium-headless-shell', browserProgram, (program) => {
+describeWith('Chromium', 'chromium', browserProgram, (program) => {
   it('stores and reads blobs, trees and files, and refuses bytes that were changed on the way', async () => {
     const home = await mkdtemp(join(tmpdir(), 'cairn-page-'));
     const [data, tree] = [join(home, 'data'), join(home, 'tree')];

@@ -8,7 +8,7 @@ import { browserProgram, documentAt } from '../support/browser.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { describeWith } from '../support/shared.js';
 
-describeWith('Chromium', 'chromium-headless-shell', browserProgram, (program) => {
+describeWith('Chromium', 'chromium', browserProgram, (program) => {
   it('logs in when it is asked to', async () => {
     const data = await mkdtemp(join(tmpdir(), 'cairn-login-'));
     await runCairn(['user', 'add', 'bob', '--role', 'admin', '--data', data], { input: 'correct horse\n' });

@@ -9,7 +9,7 @@ import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 
-describeWith('the cluster in Chromium', 'chromium-headless-shell', browserPath, (path) => {
+describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
   it('shows that a server is killed, and what it missed until it has all copies again', () =>
     withDirectory(async (directory) => {
       buildPage();

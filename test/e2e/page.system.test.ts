@@ -22,7 +22,7 @@ async function barriersOn(page: Page): Promise<string[]> {
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
 }
 
-describeWith('the page in Chromium', 'chromium-headless-shell', browserPath, (path) => {
+describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
   let browser: Browser;
   beforeAll(async () => {
     buildPage();

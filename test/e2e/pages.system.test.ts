@@ -432,7 +432,7 @@ describe('commands within sentences and tables', () => {
   });
 });
 
-describeWith('the page of docs/BROWSER.md', 'chromium-headless-shell', browserProgram, (program) => {
+describeWith('the page of docs/BROWSER.md', 'chromium', browserProgram, (program) => {
   it('has types, and works', async () => {
     const project = await mkdtemp(join(tmpdir(), 'cairn-page-'));
     const server = await startCairnServer(['--data', join(project, 'data'), '--cors-origin', '*']);

@@ -140,7 +140,7 @@ describe('three servers', () => {
   }
 });
 
-describeWith('Chromium', 'chromium-headless-shell', browserProgram, (program) => {
+describeWith('Chromium', 'chromium', browserProgram, (program) => {
   it('plays a video while it is being recorded', async () => {
     await withDirectory(async (directory) => {
       let url = '';

@@ -32,7 +32,7 @@ async function uploadFromPage(program: string, allowed: boolean): Promise<{ repo
   }
 }
 
-describeWith('Uppy', 'chromium-headless-shell', browserProgram, (program) => {
+describeWith('Uppy', 'chromium', browserProgram, (program) => {
   it('uploads from a page of an origin that is let in, pauses and goes on', async () => {
     const { report, server } = await uploadFromPage(program, true);
     try {

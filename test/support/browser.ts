@@ -1,6 +1,6 @@
 // A real browser without a window, and a server for the page that it opens.
 
-import { execFile, spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type IncomingMessage } from 'node:http';
@@ -10,14 +10,22 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'vite';
+import { findProgram } from './find-program.js';
 
-/** The browser's name; undefined where none is installed. */
-export const browserProgram: string | undefined = ['chromium-headless-shell', 'chromium'].find(
-  (name) => spawnSync(name, ['--version']).error === undefined,
-);
+/** The full Chromium, as users have it: its headless shell has no login dialog. Undefined where it is not installed. */
+export const browserProgram: string | undefined = findProgram('chromium');
 
-/** The browser runs without its sandbox, since tests may run as root. It opens only our own pages. */
-const browserFlags = ['--headless', '--no-sandbox', '--disable-gpu'];
+/** The browser contacts only the servers of the test. It refuses to start as root with its sandbox. */
+export const browserFlags = [
+  '--headless',
+  '--disable-gpu',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
+  ...(process.getuid?.() === 0 ? ['--no-sandbox'] : []),
+];
 
 export interface Page {
   readonly origin: string;

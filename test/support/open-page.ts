@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
-import { browserProgram } from './browser.js';
+import { browserFlags, browserProgram } from './browser.js';
 import { projectRoot } from './project-root.js';
 
 /** The browser's path; undefined where none is installed. */
@@ -22,9 +22,8 @@ export function buildPage(): void {
   execFileSync(process.execPath, [join(projectRoot, 'src/page/build.js')]);
 }
 
-/** It runs without its sandbox, since tests may run as root. It opens only our own pages. */
 export function startBrowser(path: string): Promise<Browser> {
-  return chromium.launch({ executablePath: path, args: ['--no-sandbox', '--disable-gpu'] });
+  return chromium.launch({ executablePath: path, args: browserFlags });
 }
 
 export interface WatchedPage {
