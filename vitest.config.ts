@@ -28,7 +28,7 @@ export default defineConfig({
     hookTimeout: 300_000,
     // What is waited for comes at once on a quiet machine, and some seconds later on one that also does other things.
     expect: { poll: { timeout: 240_000 } },
-    tags: [{ name: 'random', timeout: 600_000 + 1000 * secondsEach }, { name: 'long' }],
+    tags: [{ name: 'random', timeout: 600_000 + 1000 * secondsEach }],
     // Tests make much that is soon forgotten. With the usual 16 MiB for it, a tenth of their time goes into collecting it.
     execArgv: ['--max-semi-space-size=64'],
     globalSetup: ['test/support/bundle-command.ts'],

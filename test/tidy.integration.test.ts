@@ -29,6 +29,7 @@ const themedTestFolders = ['clients', 'conformance', 'e2e', 'fault', 'fuzz', 'se
 const roomWideTests = [
   'test/api/rpc/buf-curl.system.test.ts',
   'test/api/rpc/grpc-web.integration.test.ts',
+  'test/blake3/vectors.system.test.ts',
   'test/blake3/vectors.unit.test.ts',
   'test/raft/traps.unit.test.ts',
   'test/bench/quick.system.test.ts',

@@ -6,6 +6,7 @@ import { browserEngine } from '../../src/blake3/browser-engine.js';
 import type { HashEngine, Hasher } from '../../src/blake3/hash-engine.js';
 import { nativeEngine } from '../../src/blake3/native-engine.js';
 import { wasmEngine } from '../../src/blake3/wasm-engine.js';
+import { collectGarbage } from '../support/collect-garbage.js';
 import { randomSplit, seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 
@@ -79,8 +80,8 @@ function hasherSuite(engine: HashEngine): void {
         const hasher = engine.createHasher();
         hasher.update(piece);
         end(hasher);
-        // Native states go with the garbage, between two turns of the event loop.
-        if (i % 1000 === 0) await new Promise((resolve) => setImmediate(resolve));
+        // The garbage collector frees native states.
+        if (i % 10_000 === 0) await collectGarbage();
       }
     };
     await spin(2000, (hasher) => hasher.discard());

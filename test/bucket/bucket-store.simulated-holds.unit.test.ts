@@ -32,7 +32,7 @@ itRandom('keeps parts that clients of any node hold or have named, and no others
   await nameParts(random, false);
 });
 
-describe('a planted bug is found', { tags: 'long' }, () => {
+describe('a planted bug is found', () => {
   it('clients of other nodes hold nothing', async () => {
     const isBroken = async (random: SeededRandom) =>
       (await nameParts(random, true, 'clients of other nodes hold nothing')).brokenHoldsCount > 0 || undefined;

@@ -27,7 +27,7 @@ describe('a planted bug is found', () => {
     { bug: 'deletions wait for nobody', seed: 19 },
     { bug: 'objects are deleted at once', seed: 314 },
     { bug: 'all deletions are forgotten', seed: 5 },
-  ])('$bug', { tags: 'long' }, async ({ bug, seed }) => {
+  ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();
   });
 });

@@ -49,7 +49,7 @@ describe('Packer', () => {
   });
   afterEach(() => nodes.close());
 
-  it('leaves objects alone that would stay as large as they are', { tags: 'long' }, async () => {
+  it('leaves objects alone that would stay as large as they are', async () => {
     const dead = blobItem(random.bytes(limits.sharedObjectBlobBytesMax));
     // As long as there is an older object, it may have what was deleted later.
     await nodes.plant('log/gone/1', [blobItem(random.bytes(10))]);

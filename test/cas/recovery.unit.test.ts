@@ -120,9 +120,7 @@ describe('a store that was not stopped', () => {
     expect(disk.fs.openPaths()).toEqual([]);
   });
 
-  it('looks again at files that memory durability may have lost, when its first start was cut short', {
-    tags: 'long',
-  }, async () => {
+  it('looks again at files that memory durability may have lost, when its first start was cut short', async () => {
     const disk = emptyDisk(1);
     const random = seededRandom(5);
     const first = await open(disk, { durability: 'memory' });

@@ -1,67 +1,13 @@
-// FastCDC against published vectors, against the algorithm as it is written down, and its two hashes against each other.
+// FastCDC against the algorithm as it is written down, and its two hashes against each other.
 
-import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { StreamCutter } from '../../src/chunk/cutter.js';
-import { FastCdcCutter, type FastCdcSizes, fastCdcSizes } from '../../src/chunk/fastcdc.js';
-import type { GearHash } from '../../src/chunk/gear-hash.js';
-import { type GearTable, gearTable, standardGear } from '../../src/chunk/gear-table.js';
+import { type FastCdcSizes, fastCdcSizes } from '../../src/chunk/fastcdc.js';
+import { standardGear } from '../../src/chunk/gear-table.js';
 import { PlainGearHash } from '../../src/chunk/plain-gear-hash.js';
 import { WasmGearHash } from '../../src/chunk/wasm-gear-hash.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit, seededRandom } from '../support/random.js';
-import { describeWith, sharedPath } from '../support/shared.js';
-
-const hashes: readonly { name: string; create: (table: GearTable) => GearHash }[] = [
-  { name: 'WebAssembly', create: (table) => new WasmGearHash(table) },
-  { name: 'plain JavaScript', create: (table) => new PlainGearHash(table) },
-];
-
-/** Lengths of the chunks of a stream that comes in these pieces. */
-function cut(pieces: Iterable<Uint8Array>, sizes: FastCdcSizes, hash: GearHash): number[] {
-  const cutter = new StreamCutter(new FastCdcCutter(sizes, hash));
-  const lengths: number[] = [];
-  let length = 0;
-  for (const piece of pieces) {
-    for (const { bytes, ends } of cutter.push(piece)) {
-      length += bytes.length;
-      if (!ends) continue;
-      lengths.push(length);
-      length = 0;
-    }
-  }
-  length += cutter.rest().length;
-  return length > 0 ? [...lengths, length] : lengths;
-}
-
-const vectors = sharedPath('vectors/fastcdc2020.txt');
-const image = sharedPath('vectors/SekienAkashita.jpg');
-
-describeWith('published vectors', 'vectors/fastcdc2020.txt', vectors && image, () => {
-  const bytes = readFileSync(image!);
-  const sections = readFileSync(vectors!, 'utf8')
-    .split(/^# Seed: /m)
-    .slice(1);
-  const cases = sections.flatMap((section) => {
-    const [seed, ...lines] = section.trim().split('\n');
-    const chunks = lines.map((line) => line.split('\t'));
-    return hashes.map(({ name, create }) => ({ name: `seed ${seed}, ${name}`, seed: BigInt(seed!), chunks, create }));
-  });
-
-  it.each(cases)('$name', ({ seed, chunks, create }) => {
-    const lengths = cut([bytes], { min: 4096, average: 16_384, max: 65_535 }, create(gearTable(seed)));
-    expect(lengths).toEqual(chunks.map(([, length]) => Number(length)));
-    let start = 0;
-    for (const [offset, length, sha256] of chunks) {
-      expect(start).toBe(Number(offset));
-      const chunk = bytes.subarray(start, start + Number(length));
-      expect(createHash('sha256').update(chunk).digest('hex')).toBe(sha256);
-      start += Number(length);
-    }
-    expect(start).toBe(bytes.length);
-  });
-});
+import { cut, hashes } from './fastcdc-lengths.js';
 
 /** The algorithm over a whole input, as the paper writes it, with numbers of 64 bits. */
 function cutByTheBook(bytes: Uint8Array, { min, average, max }: FastCdcSizes): number[] {

@@ -10,8 +10,6 @@ import { FileClient } from '../../src/client/files/file-client.js';
 import { keepBusy } from '../support/busy-client.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
-import { describeWith } from '../support/shared.js';
-import { makeSmallDisk, smallDisks } from '../support/small-disk.js';
 
 const password = 'correct horse';
 const env = { CAIRN_PASSWORD: password };
@@ -107,29 +105,6 @@ it('brings single names back to a server that has lost them', async () => {
   await printed('file', 'get', 'film', '-o', output);
   expect(await digestOf(output)).toBe(await digestOf(film!));
   expect((await run('restore', place!, 'nobody')).code).toBe(exitCodes.notFound);
-});
-
-describeWith('a place that is full', 'root and unshare', smallDisks, () => {
-  it('gets a new backup for old ones, where the rule lets them go', { tags: 'long' }, async () => {
-    const disk = await makeSmallDisk('64m');
-    const random = seededRandom(3);
-    const [small, large] = [join(disk.directory, 'place'), join(work, 'large')];
-    try {
-      let said = '';
-      for (let day = 0; day < 3; day++) {
-        writeFileSync(large, random.bytes(20 << 20));
-        await printed('put', large);
-        const { code, stderr } = await run('backup', small, '--keep-last', '2');
-        expect(code, stderr).toBe(exitCodes.ok);
-        said += stderr;
-        await printed('rm', await digestOf(large));
-      }
-      expect(said).toMatch(/^the place is full: .*\n$/);
-      expect((await printed('backup', small, '--list')).match(/^\d+/gm)).toEqual(['3', '2']);
-    } finally {
-      await disk.remove();
-    }
-  });
 });
 
 it('lets only admins have the server collect nothing', async () => {

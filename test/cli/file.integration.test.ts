@@ -148,7 +148,7 @@ it('stores of a log that grows what it had when it was looked at, and says so', 
   expect((await readFile(path('log'), 'utf8')).startsWith(stdout)).toBe(true);
 });
 
-it('gets a file over connections that break, whole or not at all', { tags: 'long' }, async () => {
+it('gets a file over connections that break, whole or not at all', async () => {
   const content = Buffer.from(seededRandom(6).bytes(3_000_000));
   const files = new FileClient({ addresses: [server.url] });
   const { file_id } = await files.upload('large', content);

@@ -201,7 +201,7 @@ describe('a reader that goes away', () => {
     await goesAway(['--help']);
   });
 
-  it('ends lines without a word', { tags: 'long' }, async () => {
+  it('ends lines without a word', async () => {
     await writeFile(join(directory, 'same'), 'same');
     await goesAway(['put', ...Array.from({ length: 10_000 }, () => 'same')]);
   });

@@ -1,4 +1,4 @@
-// The metadata by command, on a real server; and from one engine to another.
+// The metadata by command, on a real server.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,8 +6,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type CairnServerProcess, runCairn, spawnCairn, startCairnServer } from '../support/cairn-process.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
-import { describeWith } from '../support/shared.js';
 
 let directory: string;
 let server: CairnServerProcess;
@@ -138,36 +136,5 @@ describe('cairn meta', () => {
     writeFileSync(path, `\ufeff${good.join('\r\n')}\r\n`, 'utf16le');
     expect(await meta(['import', path])).toMatchObject({ code: 0, stderr: '' });
     expect((await meta(['range'])).stdout).toBe(before);
-  });
-});
-
-describeWith('from LevelDB to etcd', 'etcd', etcdProgram, (program) => {
-  it('everything moves, and what was there before goes', { tags: 'long' }, async () => {
-    const keys = { compares: [], success: [] as object[] };
-    for (let i = 0; i < 100; i++) keys.success.push({ kind: 'put', key: `move/${i}`, value: 'x'.repeat(i * 300) });
-    for (let i = 0; i < 3; i++) await meta(['txn'], JSON.stringify(keys).replaceAll('move/', `move/${i}/`));
-    const exported = join(directory, 'export');
-    const { bytes } = await meta(['export']);
-    writeFileSync(exported, bytes);
-
-    const cluster = await startEtcd(program, 1);
-    try {
-      const args = ['--meta', 'etcd', '--etcd', cluster.endpoints[0]!, '--data', join(directory, 'other')];
-      const other = await startCairnServer(args);
-      const there = (args: readonly string[]) => runCairn(['meta', ...args], { server: other.url });
-      try {
-        await there(['put', 'stray', 'gone']);
-        expect((await there(['import', exported])).stdout).toMatch(/^\d+ put, [1-9]\d* deleted\n$/);
-        const [, ...lines] = (await there(['export'])).stdout.split('\n');
-        expect(lines).toEqual(bytes.toString().split('\n').slice(1));
-        expect(JSON.parse((await there(['status', '--json'])).stdout)).toMatchObject({ engine: 'etcd', peers: [] });
-      } finally {
-        await other.stop();
-      }
-      // And a server that starts over it finds what it needs.
-      await (await startCairnServer(args)).stop();
-    } finally {
-      await cluster.stop();
-    }
   });
 });

@@ -137,14 +137,14 @@ describe('put', () => {
     expect((await run(['put', '-0', '--files-from', '-'], odd)).stdout).toBe(`${lineOf(odd, Buffer.from('odd'))}\n`);
   });
 
-  it('takes tens of thousands of arguments', { tags: 'long' }, async () => {
+  it('takes tens of thousands of arguments', async () => {
     await writeFile(join(work, 'x'), 'same');
     const { code, stdout } = await run(['put', ...Array.from({ length: 30_000 }, () => 'x')]);
     expect(code).toBe(exitCodes.ok);
     expect(stdout.length).toBe(30_000 * `${lineOf('x', Buffer.from('same'))}\n`.length);
   });
 
-  it('stores what it read of files that others write to, and says so', { tags: 'long' }, async () => {
+  it('stores what it read of files that others write to, and says so', async () => {
     const names = ['grows', 'grows, large', 'is overwritten, large'];
     const sizes = [1000, 200_000, 3_000_000];
     for (const [i, name] of names.entries()) await writeFile(join(work, name), seededRandom(900 + i).bytes(sizes[i]!));
@@ -173,7 +173,7 @@ describe('put', () => {
 });
 
 describe('put, interrupted', () => {
-  it('ends with its code and leaves nothing half-written on either side', { tags: 'long' }, async () => {
+  it('ends with its code and leaves nothing half-written on either side', async () => {
     const bytes = seededRandom(77).bytes(20_000_000);
     for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       const child = spawnCairn(['put', '-'], { server: server.url, temporary });

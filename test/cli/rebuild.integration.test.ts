@@ -60,7 +60,7 @@ describe('rebuild', () => {
     await again.stop();
   };
   it('loses nothing and brings nothing back, without an index', () => rebuilds('deleted'));
-  it.each(['whole', 'damaged'] as const)('does so with a %s index', { tags: 'long' }, rebuilds);
+  it.each(['whole', 'damaged'] as const)('does so with a %s index', rebuilds);
 
   it('loses a damaged blob, and none of those that were stored after it', async () => {
     const server = await startCairnServer(['--data', data]);

@@ -64,7 +64,7 @@ describe('serve', () => {
     expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-lane\?\)\n$/);
   });
 
-  it('says in one line what it could not open', { tags: 'long' }, async () => {
+  it('says in one line what it could not open', async () => {
     const data = join(directory, 'data');
     await (await openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom })).release();
     // Opened last, when much else is open already.

@@ -148,7 +148,7 @@ describe.sequential('cairn user', () => {
     expect(await runCairn(args)).toMatchObject({ code: 2, stdout: '' });
   });
 
-  it('a server with accounts may be reached by others; by TLS, too', { tags: 'long' }, async () => {
+  it('a server with accounts may be reached by others; by TLS, too', async () => {
     const ownData = join(data, 'reached-by-others');
     const admin = ['user', 'add', 'root', '--role', 'admin', '--data', ownData];
     expect(await runCairn(admin, { input: `${password}\n` })).toMatchObject({ code: 0 });

@@ -149,7 +149,7 @@ describe('put and get', () => {
 });
 
 describe('missing', () => {
-  it('answers in order over several messages, a wrong size included', { tags: 'long' }, async () => {
+  it('answers in order over several messages, a wrong size included', async () => {
     const present: Digest[] = [];
     for (let i = 1; i <= 20; i++) present.push((await client.put(blob(10, i))).digest);
     const asked = Array.from({ length: limits.negotiateCountMax * 2 + 100 }, (_, i) =>

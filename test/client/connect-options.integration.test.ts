@@ -119,7 +119,7 @@ it('comes by its certificate, on every way', async () => {
   await served.server.close();
 });
 
-it('accounts and tokens come page by page, and go', { tags: 'long' }, async () => {
+it('accounts and tokens come page by page, and go', async () => {
   await using(plain, { user: 'root', password }, async (client) => {
     const accounts = await client.accounts();
     for (let i = 0; i < 101; i++)

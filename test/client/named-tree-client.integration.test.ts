@@ -54,7 +54,7 @@ it('names no tree that is not there as a whole', async () => {
   expect(await codeOf(names.find('torn'))).toBe('not_found');
 });
 
-it('lists names and versions in pages', { tags: 'long' }, async () => {
+it('lists names and versions in pages', async () => {
   const trees = await Promise.all(['0', '1', '2'].map((content) => planted({ file: content })));
   for (let i = 0; i < 120; i++) await names.set('often', trees[i % 3]!);
   for (let i = 0; i < 21; i++) await names.set(`page ${String(i).padStart(2, '0')}`, trees[0]!);

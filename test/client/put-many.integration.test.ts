@@ -250,7 +250,7 @@ describe('putMany', () => {
     );
   });
 
-  it('does not run ahead of what it can send', { tags: 'long' }, async () => {
+  it('does not run ahead of what it can send', async () => {
     let taken = 0;
     let most = 0;
     function* source() {

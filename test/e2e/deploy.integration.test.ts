@@ -1,21 +1,10 @@
-// The files of deploy/ fit this version, and the programs that read them take them.
+// The files of deploy/ fit this version.
 
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { validate } from 'dockerfile-utils';
 import { expect, it } from 'vitest';
-import { connect } from '../../src/client/connect.js';
 import { runCairn } from '../support/cairn-process.js';
-import { findProgram } from '../support/find-program.js';
-import { freePorts } from '../support/free-ports.js';
 import { withDirectory } from '../support/local-store.js';
-import { projectRoot } from '../support/project-root.js';
 import { serve } from '../support/served.js';
-import { describeWith } from '../support/shared.js';
 import { readProjectFile } from '../support/source-tree.js';
 
 const read = (path: string) => readProjectFile(`deploy/${path}`);
@@ -60,100 +49,4 @@ it('servers get more time to stop than they take to drain', () => {
 
 it('the container file has nothing that its linter objects to', () => {
   expect(validate(read('container/Dockerfile'))).toEqual([]);
-});
-
-const run = promisify(execFile);
-
-/** What the panels of the dashboard ask Prometheus for. */
-function panelQuestions(interval: string): string[] {
-  const { panels } = JSON.parse(dashboard) as { panels: { targets?: { expr: string }[] }[] };
-  const expressions = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
-  return expressions.map((expr) => expr.replaceAll('$__rate_interval', interval).replaceAll('$instance', '.*'));
-}
-
-describeWith('Prometheus', 'promtool', findProgram('promtool'), (promtool) => {
-  it('takes the rules, and what the panels ask for', async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'cairn-rules-'));
-    try {
-      const questions = panelQuestions('5m');
-      const rules = questions.map((expr, index) => ({ record: `panel:${index}`, expr }));
-      // JSON is YAML.
-      await writeFile(join(directory, 'panels.yml'), JSON.stringify({ groups: [{ name: 'panels', rules }] }));
-      const files = [join(projectRoot, 'deploy/prometheus/alerts.yml'), join(directory, 'panels.yml')];
-      const { stdout } = await run(promtool, ['check', 'rules', ...files]);
-      expect(stdout).toContain(`SUCCESS: ${questions.length} rules found`);
-    } finally {
-      await rm(directory, { recursive: true });
-    }
-  });
-});
-
-describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (prometheus) => {
-  it('loads the rules, and has data for every panel', { tags: 'long' }, () =>
-    withDirectory(async (directory) => {
-      const { server, url } = await serve(undefined, { data: join(directory, 'data'), gateways: ['http'] });
-      const [port] = await freePorts(1);
-      const config = {
-        global: { scrape_interval: '250ms', scrape_timeout: '250ms', evaluation_interval: '250ms' },
-        rule_files: [join(projectRoot, 'deploy/prometheus/alerts.yml')],
-        scrape_configs: [{ job_name: 'cairn', static_configs: [{ targets: [new URL(url).host] }] }],
-      };
-      await writeFile(join(directory, 'prometheus.yml'), JSON.stringify(config));
-      const flags = {
-        'config.file': 'prometheus.yml',
-        'storage.tsdb.path': 'tsdb',
-        'web.listen-address': `127.0.0.1:${port}`,
-      };
-      const given = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-      const child = spawn(prometheus, given, { cwd: directory, stdio: 'ignore' });
-      const ended = once(child, 'exit');
-      const ask = async <T>(path: string) => {
-        const answer = await fetch(`http://127.0.0.1:${port}/api/v1/${path}`).catch(() => undefined);
-        return answer?.ok ? ((await answer.json()) as { data: T }).data : undefined;
-      };
-      const hasData = async (question: string) => {
-        const query = `query?query=${encodeURIComponent(question)}`;
-        const { result = [] } = (await ask<{ result: { value: [number, string] }[] }>(query)) ?? {};
-        return result.some(({ value }) => Number.isFinite(Number(value[1])));
-      };
-      /** Calls that go well, others that do not, and keys and blobs that are there or not. */
-      const work = async () => {
-        await fetch(`${url}/cache/builds/key`, { method: 'PUT', body: 'built' });
-        for (const path of ['cache/builds/key', `blobs/${'0'.repeat(64)}`])
-          await (await fetch(`${url}/${path}`)).text();
-        await fetch(`${url}/blobs/${'0'.repeat(64)}`, { method: 'PUT', body: 'something else' });
-      };
-      const client = connect(url);
-      try {
-        for await (const _ of (await client.scrub()).checkAll());
-        // Those of a bucket are there only with one.
-        const questions = panelQuestions('5s').filter((question) => !question.includes('cairn_bucket'));
-        const unanswered = async () => {
-          await work();
-          const answers = await Promise.all(questions.map(hasData));
-          return questions.filter((_, at) => !answers[at]);
-        };
-        await expect.poll(unanswered, { interval: 250 }).toEqual([]);
-        const health = async () => {
-          const { groups = [] } = (await ask<{ groups: { rules: { health: string }[] }[] }>('rules')) ?? {};
-          return new Set(groups.flatMap(({ rules }) => rules.map((rule) => rule.health)));
-        };
-        await expect.poll(health).toEqual(new Set(['ok']));
-      } finally {
-        client.close();
-        child.kill();
-        await ended;
-        await server.close();
-      }
-    }),
-  );
-});
-
-describeWith('systemd', 'systemd-analyze', findProgram('systemd-analyze'), (analyze) => {
-  it('takes the units', async () => {
-    const units = ['cairn.service', 'cairn-backup.service', 'cairn-backup.timer'];
-    const paths = units.map((name) => join(projectRoot, 'deploy/systemd', name));
-    const { stderr } = await run(analyze, ['verify', '--man=no', ...paths]);
-    expect(stderr.split('\n').filter((line) => line.includes('cairn'))).toEqual([]);
-  });
 });

@@ -96,18 +96,16 @@ async function expectWhole(archive: string, kind: string): Promise<string> {
 describe.each((await readdir(archives)).filter((name) => name.endsWith('.tar.gz')))('%s', (name) => {
   const kind = /([a-z]+)\.tar\.gz$/.exec(name)![1]!;
 
-  it('opens whole', { tags: kind === 'stopped' ? [] : 'long' }, async () => {
+  it('opens whole', async () => {
     await expectWhole(name, kind);
   });
 
-  it.skipIf(kind === 'raft')(
-    'is whole as the first of a group, and from then on only there',
-    { tags: 'long' },
-    async () => {
-      const place = await expectWhole(name, 'raft');
-      await expect(start(place, kind)).rejects.toThrow('is that of a raft group');
-      const accounts = await runCairn(['user', 'list', '--data', join(place, 'data')]);
-      expect(accounts.stderr).toContain('has its accounts from a raft group');
-    },
-  );
+  if (kind === 'raft') return;
+
+  it('is whole as the first of a group, and from then on only there', async () => {
+    const place = await expectWhole(name, 'raft');
+    await expect(start(place, kind)).rejects.toThrow('is that of a raft group');
+    const accounts = await runCairn(['user', 'list', '--data', join(place, 'data')]);
+    expect(accounts.stderr).toContain('has its accounts from a raft group');
+  });
 });

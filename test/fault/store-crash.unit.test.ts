@@ -173,4 +173,4 @@ function crashTests(durability: Durability): void {
 }
 
 describe("a crash of a store in 'disk' durability", () => crashTests('disk'));
-describe("a crash of a store in 'memory' durability", { tags: 'long' }, () => crashTests('memory'));
+describe("a crash of a store in 'memory' durability", () => crashTests('memory'));

@@ -182,6 +182,6 @@ function errorTests(durability: Durability, fault: 'io_error' | 'no_space'): voi
 }
 
 describe("a store in 'disk' durability on a failing disk", () => errorTests('disk', 'io_error'));
-describe("a store in 'disk' durability on a full disk", { tags: 'long' }, () => errorTests('disk', 'no_space'));
-describe("a store in 'memory' durability on a failing disk", { tags: 'long' }, () => errorTests('memory', 'io_error'));
+describe("a store in 'disk' durability on a full disk", () => errorTests('disk', 'no_space'));
+describe("a store in 'memory' durability on a failing disk", () => errorTests('memory', 'io_error'));
 describe("a store in 'memory' durability on a full disk", () => errorTests('memory', 'no_space'));

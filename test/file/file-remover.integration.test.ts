@@ -112,7 +112,7 @@ it('goes on with those that wait when a transaction has failed', () =>
     expect(await served.files.counts()).toEqual(nothing);
   }));
 
-it('deletes no more versions at once than one delete may, and in the end all of them', { tags: 'long' }, () =>
+it('deletes no more versions at once than one delete may, and in the end all of them', () =>
   withFiles(async (served) => {
     const { files, parts } = served;
     const { kv } = parts;
@@ -129,8 +129,7 @@ it('deletes no more versions at once than one delete may, and in the end all of 
       const results: TxnResult['results'] = value.results;
       expect(results.reduce((sum, one) => sum + (one.kind === 'delete' ? one.deleted : 0), 0)).toBeLessThan(1.1 * most);
     }
-  }),
-);
+  }));
 
 /** Gives a file of one version so many equal ones, which uploads would take long to do. */
 async function fill(kv: KvStore, fileId: string, versions: number): Promise<void> {

@@ -148,39 +148,35 @@ describe('upload sessions', () => {
   it.each<{ name: string; chunking: Chunking; budget: number }>([
     { name: 'in memory', chunking: { kind: 'fastcdc', averageBytes: 1 << 20 }, budget: 1 << 30 },
     { name: 'on the disk', chunking: { kind: 'fixed', chunkBytes: 50 << 20 }, budget: 0 },
-  ])(
-    'save what streams in without a pause, on the way, with the open end $name',
-    { tags: 'long' },
-    async ({ chunking, budget }) => {
-      const bytes = seededRandom(1).bytes(10_000_001);
-      const rounds = 10;
-      const size = rounds * bytes.length;
-      async function* source() {
-        for (let round = 0; round < rounds; round++) yield bytes;
-      }
-      const clock = new ManualClock();
-      await withProcess(
-        async ({ sessions, files }) => {
-          const whole = await files.upload('whole', source());
-          const { uploadId } = await sessions.create('part', size);
-          const seen: number[] = [];
-          async function* watched() {
-            for await (const piece of source()) {
-              yield piece;
-              seen.push((await sessions.info(uploadId)).offset);
-              clock.advance(limits.uploadSaveMilliseconds / 8);
-            }
+  ])('save what streams in without a pause, on the way, with the open end $name', async ({ chunking, budget }) => {
+    const bytes = seededRandom(1).bytes(10_000_001);
+    const rounds = 10;
+    const size = rounds * bytes.length;
+    async function* source() {
+      for (let round = 0; round < rounds; round++) yield bytes;
+    }
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions, files }) => {
+        const whole = await files.upload('whole', source());
+        const { uploadId } = await sessions.create('part', size);
+        const seen: number[] = [];
+        async function* watched() {
+          for await (const piece of source()) {
+            yield piece;
+            seen.push((await sessions.info(uploadId)).offset);
+            clock.advance(limits.uploadSaveMilliseconds / 8);
           }
-          expect((await sessions.append(uploadId, 0, watched())).offset).toBe(size);
-          // When there was enough, the time had not come yet.
-          expect(8 * bytes.length).toBeGreaterThan(limits.uploadSaveBytes);
-          expect(new Set(seen)).toEqual(new Set([0, 9 * bytes.length]));
-          expect((await sessions.complete(uploadId)).manifest).toEqual(whole.manifest);
-        },
-        { chunking, clock, budget: new ByteBudget(budget) },
-      );
-    },
-  );
+        }
+        expect((await sessions.append(uploadId, 0, watched())).offset).toBe(size);
+        // When there was enough, the time had not come yet.
+        expect(8 * bytes.length).toBeGreaterThan(limits.uploadSaveBytes);
+        expect(new Set(seen)).toEqual(new Set([0, 9 * bytes.length]));
+        expect((await sessions.complete(uploadId)).manifest).toEqual(whole.manifest);
+      },
+      { chunking, clock, budget: new ByteBudget(budget) },
+    );
+  });
 
   it('are listed until they are complete', () =>
     withProcess(async ({ sessions, files }) => {

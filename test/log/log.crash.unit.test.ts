@@ -163,5 +163,5 @@ function crashTests(mode: Durability, diskFull: number): void {
 }
 
 describe("a crash in 'disk' mode", () => crashTests('disk', 0));
-describe("a crash in 'disk' mode, writes failing", { tags: 'long' }, () => crashTests('disk', 0.2));
-describe("a crash in 'memory' mode", { tags: 'long' }, () => crashTests('memory', 0));
+describe("a crash in 'disk' mode, writes failing", () => crashTests('disk', 0.2));
+describe("a crash in 'memory' mode", () => crashTests('memory', 0));

@@ -13,7 +13,7 @@ const mib = 2 ** 20;
 /** Small ones and large ones, which have files of their own. */
 const sizeAt = (index: number) => (index % 10 === 0 ? 300_000 : 20_000);
 
-it('stays within its size, and lets go what was used least lately', { tags: 'long' }, () =>
+it('stays within its size, and lets go what was used least lately', () =>
   withCache({ bytesMax: 5 * mib }, async ({ store, failures, pass, takenBytes }) => {
     const random = seededRandom(1);
     const hashes: BlobHash[] = [];
@@ -35,8 +35,7 @@ it('stays within its size, and lets go what was used least lately', { tags: 'lon
     expect(left.slice(-keepSeconds)).toEqual(hashes.map((_, index) => index).slice(-keepSeconds));
     expect(left.filter((index) => index < 500 - 3 * left.length)).toEqual([]);
     expect(failures).toEqual([]);
-  }),
-);
+  }));
 
 it('keeps every promise, and takes nothing new when there is no room left', () =>
   withCache({ bytesMax: 4 * mib }, async ({ store, pass }) => {
@@ -70,7 +69,7 @@ it('counts no second that has not passed since it was started', () =>
     expect(promises.now).toBe(2);
   }));
 
-it('leaves alone what something needs, and parts of files', { tags: 'long' }, async () => {
+it('leaves alone what something needs, and parts of files', async () => {
   const needed = new Set<string>();
   await withCache({ bytesMax: 4 * mib, needed }, async ({ store, pass }) => {
     const random = seededRandom(3);

@@ -17,7 +17,7 @@ const machine = { clock: systemClock, random: systemRandom, logger: createLogger
 const openIn = async (bucket: Map<string, Uint8Array>, isWritten: boolean) =>
   openPlaceIn(await openBucketBackup({ ...machine, objects: new MemoryObjectStore(bucket), isWritten }));
 
-it('are found again from another machine, and let go what is not needed', { tags: 'long' }, async () => {
+it('are found again from another machine, and let go what is not needed', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   await expect(openIn(bucket, false)).rejects.toMatchObject({ code: 'not_found' });
@@ -74,7 +74,7 @@ it('give back the room of large blobs with the last backup that needs them', asy
   expect(large()).toEqual([]);
 });
 
-it('stay whole when a later one is broken off, or two are written at once', { tags: 'long' }, async () => {
+it('stay whole when a later one is broken off, or two are written at once', async () => {
   const bucket = new Map<string, Uint8Array>();
   const original = await openOriginal();
   await original.files.upload('film', seededRandom(1).bytes(1_000_000));

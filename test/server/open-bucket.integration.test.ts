@@ -97,7 +97,7 @@ it('refuses at once what it cannot do with a bucket', () =>
     expect(await readdir(data)).toEqual([]);
   }));
 
-it('lets blobs go that nobody uses, as a cache, and none that a name needs', { tags: 'long' }, () =>
+it('lets blobs go that nobody uses, as a cache, and none that a name needs', () =>
   withDirectory(async (data) => {
     const objects = new Map<string, Uint8Array>();
     const bytesMax = 10_000_000;
@@ -114,8 +114,7 @@ it('lets blobs go that nobody uses, as a cache, and none that a name needs', { t
     expect(Buffer.compare(await files.download(fileId), film)).toBe(0);
     client.close();
     await server.close();
-  }),
-);
+  }));
 
 it('does not take the directory of a server with a bucket for a store of its own', () =>
   withDirectory(async (data) => {

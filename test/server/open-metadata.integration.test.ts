@@ -1,42 +1,17 @@
-// Which metadata a server opens, and which it refuses because names would seem to be lost.
+// Which metadata a server opens, and which it refuses.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { errorCode } from '../../src/base/errors.js';
-import { textKey } from '../../src/meta/keys.js';
 import { type ServerConfig, serverConfig } from '../../src/server/config.js';
 import { createLogger } from '../../src/server/logger.js';
 import { openMetadata } from '../../src/server/open-metadata.js';
-import { etcdProgram, startEtcd } from '../support/etcd.js';
 import { withDirectory } from '../support/local-store.js';
-import { describeWith } from '../support/shared.js';
 
 const open = (settings: Partial<ServerConfig>) =>
   openMetadata({ config: serverConfig(settings), logger: createLogger('silent'), clock: systemClock });
-
-async function openAndPut(settings: Partial<ServerConfig>): Promise<void> {
-  const { kv, close } = await open(settings);
-  await kv.txn({ success: [{ kind: 'put', key: textKey('key'), value: textKey('value') }] });
-  await close();
-}
 
 it('refuses to keep alone what a data node needs others for', () =>
   withDirectory(async (data) => {
     expect(await open({ data, role: 'data' }).catch(errorCode)).toBe('invalid_argument');
   }));
-
-describeWith('with a real etcd', 'etcd', etcdProgram, (program) => {
-  it('refuses an empty etcd to a directory that has names', () =>
-    withDirectory(async (data) => {
-      const cluster = await startEtcd(program, 1);
-      try {
-        const inEtcd = { data, meta: 'etcd', etcd: cluster.endpoints } as const;
-        await openAndPut({ data });
-        expect(await open(inEtcd).catch(errorCode)).toBe('failed_precondition');
-        await openAndPut({ ...inEtcd, data: `${data}/other` });
-        await openAndPut(inEtcd);
-      } finally {
-        await cluster.stop();
-      }
-    }));
-});

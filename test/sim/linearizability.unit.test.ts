@@ -1,22 +1,7 @@
-import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { itRandom } from '../support/it-random.js';
-import { describeWith, sharedPath } from '../support/shared.js';
-import {
-  type HistoryOperation,
-  isLinearizable,
-  type RegisterOperation,
-  type RegisterValue,
-} from './linearizability.js';
-
-const read = (value: RegisterValue): RegisterOperation => ({ kind: 'read', value });
-const write = (value: RegisterValue): RegisterOperation => ({ kind: 'write', value });
-const cas = (from: RegisterValue, to: RegisterValue, swapped?: boolean): RegisterOperation => {
-  return { kind: 'cas', from, to, swapped };
-};
-const during = (called: number, returned: number | undefined, operation: RegisterOperation): HistoryOperation => {
-  return { operation, called, returned };
-};
+import { cas, during, read, write } from './histories.js';
+import { type HistoryOperation, isLinearizable, type RegisterValue } from './linearizability.js';
 
 describe('a history of one register', () => {
   const cases: { name: string; history: HistoryOperation[]; want: boolean }[] = [
@@ -71,53 +56,4 @@ function someOrderExplains(rest: readonly HistoryOperation[], value: RegisterVal
     if (operation.swapped !== undefined && operation.swapped !== swaps) return false;
     return someOrderExplains(others, swaps ? operation.to : value);
   });
-}
-
-describeWith('histories with known verdicts', 'vectors/jepsen', sharedPath('vectors/jepsen'), (directory) => {
-  const verdicts = JSON.parse(readFileSync(`${directory}/verdicts.json`, 'utf8')) as Record<string, string>;
-  const logs = readdirSync(directory).filter((name) => name.endsWith('.log'));
-
-  it('are all there', () => {
-    expect(logs).toHaveLength(52);
-    expect(new Set(Object.values(verdicts))).toEqual(new Set(['linearizable', 'not-linearizable']));
-  });
-
-  it.each(logs)('%s', (name) => {
-    const history = parseLog(readFileSync(`${directory}/${name}`, 'utf8'));
-    expect(isLinearizable(history)).toBe(verdicts[name] === 'linearizable');
-  });
-});
-
-/** Lines of `process :invoke|:ok|:fail|:info :read|:write|:cas argument`. */
-function parseLog(text: string): HistoryOperation[] {
-  const open = new Map<string, { called: number; name: string; argument: string }>();
-  const history: HistoryOperation[] = [];
-  text.split('\n').forEach((line, at) => {
-    const match = /- (\d+)\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*)$/.exec(line);
-    if (match === null) return;
-    const [, process, event, name, argument] = match as unknown as [string, string, string, string, string];
-    if (event === 'invoke') {
-      open.set(process, { called: at, name, argument });
-      return;
-    }
-    const call = open.get(process)!;
-    open.delete(process);
-    // A read that failed says nothing. A compare that failed says that the value was another.
-    if (event === 'fail' && name === 'read') return;
-    const returned = event === 'info' ? undefined : at;
-    const swapped = { ok: true, fail: false }[event];
-    history.push(
-      during(call.called, returned, parseOperation(name, event === 'ok' ? argument : call.argument, swapped)),
-    );
-  });
-  for (const { called, name, argument } of open.values()) {
-    history.push(during(called, undefined, parseOperation(name, argument, undefined)));
-  }
-  return history;
-}
-
-function parseOperation(name: string, argument: string, swapped: boolean | undefined): RegisterOperation {
-  const numbers = argument.match(/\d+/g)?.map(Number) ?? [];
-  if (name === 'read') return read(numbers[0]);
-  return name === 'write' ? write(numbers[0]) : cas(numbers[0], numbers[1], swapped);
 }

@@ -96,9 +96,7 @@ describe('buildTree', () => {
     await expect(buildTree(projectItems(100), () => Promise.reject(failure))).rejects.toBe(failure);
   });
 
-  it('keeps nodes of long paths and targets within the limit, and shrinks from level to level', {
-    tags: 'long',
-  }, async () => {
+  it('keeps nodes of long paths and targets within the limit, and shrinks from level to level', async () => {
     const long = (i: number) => `${'d'.repeat(250)}/`.repeat(15) + String(i).padStart(6, '0');
     const items = Array.from({ length: 2000 }, (_, i) => link(long(i), 'x'.repeat(4096)));
     const shelf = new NodeShelf();
@@ -108,7 +106,7 @@ describe('buildTree', () => {
     expect(await read(shelf, root)).toEqual(items);
   });
 
-  it('ends branches of two parts or more where every path is made to begin a node', { tags: 'long' }, async () => {
+  it('ends branches of two parts or more where every path is made to begin a node', async () => {
     const items: TreeItem[] = [];
     for (let i = 0; items.length < 300; i++) {
       const hash = hashBytes(new TextEncoder().encode(`n${i}`));
@@ -183,7 +181,7 @@ describe('a tree that changes', () => {
     }
   });
 
-  it('of 20,000 files writes a few kilobytes when one changes', { tags: 'long' }, async () => {
+  it('of 20,000 files writes a few kilobytes when one changes', async () => {
     const random = seededRandom(1);
     const items = projectItems(20_000);
     const before = new NodeShelf();

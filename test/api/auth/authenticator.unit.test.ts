@@ -79,7 +79,7 @@ describe('authenticate', () => {
     expect(new Set(await Promise.all(asked))).toEqual(new Set(['ann']));
   });
 
-  it('remembers a bounded number, the latest', { tags: 'long' }, async () => {
+  it('remembers a bounded number, the latest', async () => {
     const { authenticator } = test.accounts;
     const { text } = await lasting('ann', ['read']);
     // The same credentials, presented differently.

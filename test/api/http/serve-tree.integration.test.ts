@@ -11,6 +11,7 @@ import { type CairnClient, connect as connectClient } from '../../../src/client/
 import { buildTree } from '../../../src/tree/build-tree.js';
 import type { TreeItem } from '../../../src/tree/tree-item.js';
 import { encodeNode } from '../../../src/tree/tree-node.js';
+import { collectGarbage } from '../../support/collect-garbage.js';
 import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
@@ -391,7 +392,7 @@ it('an archive tells its length over HTTP/1.0, where one that was broken off wou
   expect(Buffer.from(body.join('\r\n\r\n'), 'latin1').equals(whole)).toBe(true);
 });
 
-it('a large tree is archived in little memory', { tags: 'long' }, async () => {
+it('a large tree is archived in little memory', async () => {
   const [files, fileBytes] = [8000, 32_768];
   const { digest } = await store.write(random.bytes(fileBytes));
   const name = await planted(projectItems(files).map(({ path }) => ({ ...file(path), digest })));
@@ -401,10 +402,15 @@ it('a large tree is archived in little memory', { tags: 'long' }, async () => {
   store.onRead = () => {
     openMax = Math.max(openMax, store.openHandles);
   };
+  await collectGarbage();
   const before = process.memoryUsage().arrayBuffers;
+  let measuredAt = 0;
   const response = await fetch(`${served.url}/trees/${name}.tar`);
   for await (const piece of response.body!) {
     bytes += piece.length;
+    if (bytes - measuredAt < 2 ** 24) continue;
+    measuredAt = bytes;
+    await collectGarbage();
     memoryMax = Math.max(memoryMax, process.memoryUsage().arrayBuffers);
   }
   expect(bytes).toBe(files * (512 + fileBytes) + 1024);

@@ -44,7 +44,7 @@ describe('a tree of 50,000 files', () => {
     tree = digest.hash;
   });
 
-  it('is checked in slices, and everybody else has a turn after each node', { tags: 'long' }, async () => {
+  it('is checked in slices, and everybody else has a turn after each node', async () => {
     const { trees } = await setUp({ store });
     await Promise.all([...Array(count).keys()].map((i) => store.write(Buffer.from(String(i)))));
     let turns = 0;

@@ -146,7 +146,7 @@ describe('BlobTable', () => {
     expect(table.byteLength).toBeLessThanOrEqual(shardCount * 16 * slotBytes);
   });
 
-  test('many blobs take at most 64 bytes each, and all are there', { tags: 'long' }, () => {
+  test('many blobs take at most 64 bytes each, and all are there', () => {
     const count = 300_000;
     const seed = 1;
     const table = BlobTable.create(seededRandom(seed));

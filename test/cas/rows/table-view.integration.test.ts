@@ -15,7 +15,7 @@ function rowOf(number: number) {
 }
 
 describe('TableView', () => {
-  it('sees every change, also those that move a shard it was told of', { tags: 'long' }, () => {
+  it('sees every change, also those that move a shard it was told of', () => {
     const table = BlobTable.create(seededRandom(1));
     const moves: [number, ShardBuffer][] = [];
     const view = new TableView(table.share((shard, moved) => moves.push([shard, moved])));

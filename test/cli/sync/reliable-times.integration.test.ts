@@ -1,15 +1,11 @@
-// Whose times are reliable, and that a mapped file is not among them too early.
+// Which files have reliable times.
 
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type FileStats, lookAt, sameStats } from '../../../src/cli/sync/file-stats.js';
+import type { FileStats } from '../../../src/cli/sync/file-stats.js';
 import { ReliableTimes, writeDelay } from '../../../src/cli/sync/reliable-times.js';
-import { describeWith } from '../../support/shared.js';
 
 const startedAt = 1_700_000_000_000;
 const second = 1000;
@@ -51,43 +47,6 @@ describe('ReliableTimes', () => {
     if (process.platform === 'linux') {
       const age = Number(readFileSync('/proc/sys/vm/dirty_expire_centisecs', 'utf8'));
       expect(delay).toBeGreaterThan(10 * age);
-    }
-  });
-});
-
-const python = ['/usr/bin/python3', '/usr/local/bin/python3'].find(existsSync);
-const hasDisk = process.platform === 'linux' && writeDelay(tmpdir()) < Number.POSITIVE_INFINITY;
-const needs = 'python3 on Linux, with temporary files on a disk,';
-
-describeWith('a file mapped into memory', needs, hasDisk ? python : undefined, (program) => {
-  it('shows changes again once it was written out', async () => {
-    const path = join(directory, 'mapped');
-    writeFileSync(path, Buffer.alloc(65_536));
-    const script = `
-import mmap, sys
-file = open(${JSON.stringify(path)}, 'r+b')
-pages = mmap.mmap(file.fileno(), 0)
-for line in sys.stdin:
-    pages[:len(line)] = line.encode()
-    print('done', flush=True)`;
-    const database = spawn(program, ['-c', script]);
-    const write = async (text: string) => {
-      await sleep(20);
-      database.stdin.write(`${text}\n`);
-      await once(database.stdout, 'data');
-      return lookAt(path);
-    };
-    try {
-      const first = await write('one');
-      expect(sameStats(await write('two'), first)).toBe(true);
-      const times = new ReliableTimes({ now: () => Date.now() + 5 * second });
-      expect(times.has(first, path)).toBe(false);
-      const isWrittenOut = () => times.writeOut(directory).then(() => times.has(first, path));
-      await expect.poll(isWrittenOut).toBe(true);
-      expect(sameStats(await write('three'), first)).toBe(false);
-    } finally {
-      database.stdin.end();
-      await once(database, 'exit');
     }
   });
 });

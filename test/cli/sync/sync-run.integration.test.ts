@@ -183,19 +183,15 @@ describe('syncDirectory', () => {
     for (const _ of [1, 2, 3]) expect(await run({ writeDelay })).toMatchObject({ filesRead: 1 });
   });
 
-  it.runIf(process.platform === 'linux')(
-    'has many such files written out, so that they can be trusted',
-    { tags: 'long' },
-    async () => {
-      const count = limits.doubtfulFilesCountMax + 1;
-      for (let i = 0; i < count; i++) writeFileSync(join(directory, `file ${i}`), '');
-      await sleep(250);
-      const writeDelay = () => 3_600_000;
-      for (const _ of [1, 2]) expect(await run({ writeDelay })).toMatchObject({ filesRead: count });
-      // A disk that is busy may take more than one attempt.
-      await expect.poll(async () => (await run({ writeDelay })).filesRead).toBe(0);
-    },
-  );
+  it.runIf(process.platform === 'linux')('has many such files written out, so that they can be trusted', async () => {
+    const count = limits.doubtfulFilesCountMax + 1;
+    for (let i = 0; i < count; i++) writeFileSync(join(directory, `file ${i}`), '');
+    await sleep(250);
+    const writeDelay = () => 3_600_000;
+    for (const _ of [1, 2]) expect(await run({ writeDelay })).toMatchObject({ filesRead: count });
+    // A disk that is busy may take more than one attempt.
+    await expect.poll(async () => (await run({ writeDelay })).filesRead).toBe(0);
+  });
 
   it('puts nothing when the server has all that is remembered, and everything when it has not', async () => {
     for (let i = 0; i < 20; i++) writeFileSync(join(directory, `file ${i}`), `${i}`);

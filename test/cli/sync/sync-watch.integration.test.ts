@@ -142,7 +142,7 @@ describe('keepInSync', () => {
 });
 
 describe('sync --watch', () => {
-  it('prints each new tree, waits for a server that restarts, and ends with 130', { tags: 'long' }, async () => {
+  it('prints each new tree, waits for a server that restarts, and ends with 130', async () => {
     const work = join(directory, 'work');
     await mkdir(work);
     await writeFile(join(work, 'a'), 'a');

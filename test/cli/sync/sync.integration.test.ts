@@ -327,7 +327,7 @@ describe('sync', () => {
 });
 
 describe('sync, interrupted', () => {
-  it('ends with 4 when the server is killed, and finishes when it is repeated', { tags: 'long' }, async () => {
+  it('ends with 4 when the server is killed, and finishes when it is repeated', async () => {
     await makeFiles(4000, 8);
     await settle();
     const data = join(directory, 'killed');
@@ -354,7 +354,7 @@ describe('sync, interrupted', () => {
     await last.stop();
   });
 
-  it('ends with 130 on Ctrl-C', { tags: 'long' }, async () => {
+  it('ends with 130 on Ctrl-C', async () => {
     await makeFiles(1500, 9);
     const child = spawnCairn(['sync', work], { server: server.url });
     child.stdin.end();
@@ -372,7 +372,7 @@ describe('sync, interrupted', () => {
     expect([exitCodes.interrupted, exitCodes.ok]).toContain(code);
   });
 
-  it('lets two clients with overlapping trees both succeed', { tags: 'long' }, async () => {
+  it('lets two clients with overlapping trees both succeed', async () => {
     await makeFiles(400, 10);
     const other = await mkdtemp(join(directory, 'other-'));
     await cp(work, other, { recursive: true });

@@ -166,7 +166,7 @@ describe('walk', () => {
     expect(1205).toBeGreaterThan(limits.portablePathBytesMax);
   });
 
-  it('goes deeper than any stack, and fails when there is no directory', { tags: 'long' }, () => {
+  it('goes deeper than any stack, and fails when there is no directory', () => {
     const depth = 1500;
     file(`${'d/'.repeat(depth)}file`);
     expect(walked().map(({ path }) => path.length)).toEqual([2 * depth + 4]);

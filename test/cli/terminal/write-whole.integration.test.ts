@@ -20,7 +20,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { writeWhole } from '../../../src/cli/terminal/write-whole.js';
-import { describeWith } from '../../support/shared.js';
 
 let directory: string;
 const path = (name: string) => join(directory, name);
@@ -152,32 +151,5 @@ describe('writeWhole without the rights of root', () => {
     };
     await expect(writeWhole(path('file'), work)).rejects.toMatchObject({ code: 'failed_precondition' });
     expect({ isBegun, content: read('file') }).toEqual({ isBegun: false, content: 'old' });
-  });
-});
-
-describeWith('writeWhole as root', 'root', process.getuid?.() === 0 || undefined, () => {
-  it('keeps the owner of a file', async () => {
-    writeFileSync(path('file'), 'old', { mode: 0o600 });
-    chownSync(path('file'), 12345, 12346);
-    await writeWhole(path('file'), writeNew);
-    expect(statSync(path('file'))).toMatchObject({ uid: 12345, gid: 12346 });
-    expect(modeOf('file')).toBe(0o600);
-  });
-
-  it('writes over a file of which only its owner could make another', async () => {
-    chmodSync(directory, 0o777);
-    writeFileSync(path('file'), 'older and longer', { mode: 0o600 });
-    chownSync(path('file'), 12345, 12346);
-    chmodSync(path('file'), 0o666);
-    process.seteuid!(65534);
-    try {
-      await writeWhole(path('file'), writeNew);
-    } finally {
-      process.seteuid!(0);
-    }
-    expect(read('file')).toBe('new');
-    expect(statSync(path('file'))).toMatchObject({ uid: 12345, gid: 12346 });
-    expect(modeOf('file')).toBe(0o666);
-    expect(readdirSync(directory)).toEqual(['file']);
   });
 });

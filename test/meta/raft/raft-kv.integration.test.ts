@@ -107,7 +107,7 @@ it('does not wait for a leader that hangs when there is another', async () => {
   expect(await read(third!.kv, 'key')).toBe('found');
 });
 
-it('says that it hears of nothing once it has lost its group', { tags: 'long' }, async () => {
+it('says that it hears of nothing once it has lost its group', async () => {
   nodes = await foundGroup(directory, 3);
   const [lone, ...rest] = nodes as [StartedNode, ...StartedNode[]];
   const { revision } = await write(lone.kv, 'key');
@@ -149,7 +149,7 @@ it('goes on with a watch of a quiet range when a snapshot comes without its hist
   await kv.close();
 });
 
-it('keeps everything when all stop at once', { tags: 'long' }, async () => {
+it('keeps everything when all stop at once', async () => {
   nodes = await foundGroup(directory, 3);
   await Promise.all(Array.from({ length: 200 }, (_, i) => write(nodes[i % 3]!.kv, `key ${i}`, `${i}`)));
   await Promise.all(nodes.map(({ kv }) => kv.close()));
@@ -158,7 +158,7 @@ it('keeps everything when all stop at once', { tags: 'long' }, async () => {
   expect(items.length).toBe(200);
 });
 
-it('brings a node by a snapshot to where the log no longer begins', { tags: 'long' }, async () => {
+it('brings a node by a snapshot to where the log no longer begins', async () => {
   nodes = await foundGroup(directory, 3);
   const late = others(await leader())[0]!;
   const watch = late.kv.watch(prefixRange(textKey('big')), { from: 1 })[Symbol.asyncIterator]();
@@ -180,7 +180,7 @@ it('brings a node by a snapshot to where the log no longer begins', { tags: 'lon
   await again.return?.(undefined as never);
 });
 
-it('takes in nobody who would not understand what it writes', { tags: 'long' }, async () => {
+it('takes in nobody who would not understand what it writes', async () => {
   nodes = await foundGroup(directory, 3, { versionMax: 2 });
   const first = await leader();
   await expect.poll(() => first.node.raiseVersion(2).catch(errorCode)).toBeUndefined();
@@ -207,7 +207,7 @@ it('takes in nobody who would not understand what it writes', { tags: 'long' }, 
   await write(nodes[3]!.kv, 'after', 'yes');
 });
 
-it('has nodes that learn everything and never vote', { tags: 'long' }, async () => {
+it('has nodes that learn everything and never vote', async () => {
   nodes = await foundGroup(directory, 3);
   const [port] = await freePorts(1);
   const options = { name: 'data-1', listen: { host: '127.0.0.1', port: port! }, votes: false };

@@ -109,7 +109,7 @@ async function founders(count: number): Promise<(Parameters<typeof startNode>[1]
   return all.map(({ name }, i) => ({ name, listen: { host: '127.0.0.1', port: ports[i]! }, founders: all }));
 }
 
-it('founds a group with the metadata that one of the founders has', { tags: 'long' }, async () => {
+it('founds a group with the metadata that one of the founders has', async () => {
   const from = await keepAlone('alone');
   const options = await founders(3);
   nodes = await Promise.all(options.map((each, i) => startNode(directory, each, i === 1 ? from : undefined)));

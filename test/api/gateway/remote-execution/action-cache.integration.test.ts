@@ -20,7 +20,7 @@ import { keepSeconds, withCache } from '../../../support/small-cache.js';
 const toMessage = ({ hash, size }: Digest) => ({ hash: hashHex(hash), sizeBytes: BigInt(size) });
 const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffer.from(`action ${step}`))) });
 
-it('forgets the oldest results without a pause, and keeps all outputs of those that it tells', { tags: 'long' }, () =>
+it('forgets the oldest results without a pause, and keeps all outputs of those that it tells', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { notes } = local;
     const parts: GatewayParts = {
@@ -74,5 +74,4 @@ it('forgets the oldest results without a pause, and keeps all outputs of those t
     }
     expect(await Promise.all(others.map(tell))).toContain('not_found');
     expect(failures).toEqual([]);
-  }),
-);
+  }));

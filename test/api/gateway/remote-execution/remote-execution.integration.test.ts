@@ -251,4 +251,4 @@ function remoteExecutionTests(lane: boolean): void {
 }
 
 describe('on the lane', () => remoteExecutionTests(true));
-describe('without the lane', { tags: 'long' }, () => remoteExecutionTests(false));
+describe('without the lane', () => remoteExecutionTests(false));

@@ -123,7 +123,7 @@ describe('an upload', () => {
     expect(await server.call('GET', `${path}?version=2`)).toMatchObject({ status: 404, code: 1002 });
   });
 
-  it('lists a thousand chunks, and counts all', { tags: 'long' }, async () => {
+  it('lists a thousand chunks, and counts all', async () => {
     const other = await FileServer.start({ chunking: { kind: 'fixed', chunkBytes: 100 } });
     try {
       const body = formOf({ name: 'many', content: seededRandom(3).bytes(120_050) });

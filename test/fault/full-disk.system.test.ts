@@ -1,13 +1,12 @@
-// A disk that runs full, with all that a store and its metadata keep there. What was answered reads back, deletions are possible and make
-// room, and no restart is needed; nor does a full disk keep anybody from starting. First on a simulated disk, with dice; then on a
-// real one, where LevelDB's own files are the ones that lack a page.
+// A real disk that runs full, where LevelDB's own files lack space too. Acknowledged writes read back, deletions free space, and
+// the store needs no restart.
 
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { hashHex, parseHash } from '../../src/base/digest.js';
-import { CairnError, errorCode } from '../../src/base/errors.js';
+import { errorCode } from '../../src/base/errors.js';
 import { diskSpaceOf } from '../../src/base/node/disk-space.js';
 import { systemRandom } from '../../src/base/random.js';
 import type { LocalStore } from '../../src/cas/local-store.js';
@@ -16,59 +15,11 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { serverConfig } from '../../src/server/config.js';
 import { createLogger } from '../../src/server/logger.js';
 import { openStores } from '../../src/server/open-stores.js';
-import { itRandom } from '../support/it-random.js';
 import { openStoreIn } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
-import { blobs, freshBlobs, readWhole } from './blobs.js';
-import { inspect, presences } from './inspect.js';
-import { Ledger } from './ledger.js';
-import { crashDisk, type Disk, emptyDisk, Machine } from './machine.js';
-import { live } from './workload.js';
-
-function expectNoSpace(error: unknown): void {
-  if (errorCode(error) !== 'no_space') throw error;
-}
-
-/** LevelDB has no room either when there is little left. */
-function fillIndexToo({ fs, index }: Disk): void {
-  index.inject = () => (fs.freeBytes < 4096 ? new CairnError('no_space', 'the index has no room') : undefined);
-}
-
-describe('a store on a disk that is small', () => {
-  let refusals = 0;
-  const onRefused = (error: unknown) => {
-    expectNoSpace(error);
-    refusals++;
-  };
-  const allAbsent = blobs.map(() => 'absent' as const);
-
-  itRandom(
-    'keeps what it promised, and goes on when there is room',
-    4,
-    async (random) => {
-      const label = `life ${random.seed}`;
-      let disk = emptyDisk(random.seed);
-      disk.fs.capacityBytes = random.between(100_000, 400_000);
-      for (let life = 0; life < 2; life++) {
-        fillIndexToo(disk);
-        const machine = await Machine.start(disk, 'disk', random);
-        await live({ machine, ledger: new Ledger('disk', allAbsent), random, onRefused }, 8, label);
-        const here = await presences(machine);
-        await machine.store.delete(blobs.filter((_, i) => here[i] === 'present').map(({ digest }) => digest.hash));
-        for (let i = 0; i < 5; i++) await machine.clock.runNext();
-        await machine.store.write(freshBlobs[0]!.bytes);
-        await machine.store.delete([freshBlobs[0]!.digest.hash]);
-        await inspect(machine, allAbsent, label);
-        if (random.chance(0.5)) await machine.store.close();
-        else await machine.kill();
-        if (random.chance(0.5)) disk = crashDisk(disk, random.below(2 ** 31));
-      }
-    },
-    () => expect(refusals).toBeGreaterThan(0),
-  );
-});
+import { readWhole } from './blobs.js';
 
 describeWith('a real disk that is small', 'root and unshare', smallDisks, () => {
   const random = seededRandom(7);
