@@ -1,6 +1,7 @@
 // Reads an async source in such a way that a signal, or a call of `interrupt`, ends the wait for its
 // next piece. A source that never answers then blocks nobody: it is told to return, and not waited for.
 
+import { nextTurn } from './clock.js';
 import { CairnError } from './errors.js';
 
 export class Interruptible {
@@ -40,6 +41,12 @@ export class Interruptible {
 
 export function refuseWhenCanceled(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: signal.reason });
+}
+
+/** Lets the event loop run other work, then throws `canceled` if the signal has aborted. Long walks await it between steps. */
+export async function yieldTurn(signal?: AbortSignal): Promise<void> {
+  await new Promise<void>((resolve) => nextTurn(resolve));
+  refuseWhenCanceled(signal);
 }
 
 /** Waits for work that others may wait for, too. Fails with `canceled` when the signal is raised; the work goes on. */

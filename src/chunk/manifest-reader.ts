@@ -5,6 +5,7 @@
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import { yieldTurn } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import type { ByteRange } from '../base/range.js';
 import type { Chunk } from './chunk.js';
@@ -75,8 +76,12 @@ export class ManifestReader {
       }
       return;
     }
+    let isFirst = true;
     for (const part of node.parts) {
       if (wants({ index, offset }, part.bytes, part.chunkCount)) {
+        // A store may serve nodes and small chunks from memory, and then nothing else in a long read would yield.
+        if (!isFirst) await yieldTurn();
+        isFirst = false;
         const child = { root: part.node, bytes: part.bytes, chunkCount: part.chunkCount };
         yield* this.#below(child, { index, offset }, node.level - 1, wants);
       }

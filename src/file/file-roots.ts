@@ -111,7 +111,7 @@ export function builderNeed(store: Pick<BlobStore, 'open'>, builder: ManifestBui
 
 async function markManifest(store: Pick<BlobStore, 'open'>, root: BlobHash, marks: Marks): Promise<boolean> {
   let isWhole = true;
-  for await (const { node } of manifestNodes(store, root, (hash) => marks.enter(hash))) {
+  for await (const { node } of manifestNodes(store, root, { enters: (hash) => marks.enter(hash) })) {
     if (node === undefined) isWhole = false;
     else if ('chunks' in node) for (const { digest } of node.chunks) marks.add(digest.hash, digest.size);
   }

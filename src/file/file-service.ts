@@ -114,18 +114,18 @@ export class FileService {
 
   /**
    * Makes a file, or its next version, of chunks that are stored already, by the root of their manifest. If the latest version has this
-   * content, it stays the latest. `failed_precondition` if some of it is missing.
+   * content, it stays the latest. `failed_precondition` if some of it is missing, `too_large` if it expands to too much.
    */
   async addStored(
     name: string,
     root: BlobHash,
-    { ifExists = 'version', when, contentType }: Pick<UploadOptions, 'ifExists' | 'when' | 'contentType'> = {},
+    { ifExists = 'version', when, contentType, signal }: Omit<UploadOptions, 'expectedSize' | 'copiesMin'> = {},
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);
     const { store, retention } = this.#parts;
     const { deletedCount } = retention;
-    const manifest = await storedManifest(store, root);
+    const manifest = await storedManifest(store, root, signal);
     return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, keepsEqual: true });
   }
 

@@ -3,7 +3,7 @@
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
-import { type BlobHash, formatHash } from '../base/digest.js';
+import { type BlobHash, formatHash, hashKey } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import type { Manifest } from '../chunk/manifest-builder.js';
 import { manifestNodes } from '../chunk/manifest-nodes.js';
@@ -11,13 +11,18 @@ import { manifestNodes } from '../chunk/manifest-nodes.js';
 type Store = Pick<BlobStore, 'open' | 'stat' | 'write'>;
 
 /** Throws `conflict` if a chunk, or a node of the manifest, is missing. Those that are left in too few copies are stored again. */
-export async function refuseMissingChunks(store: Store, { root }: Pick<Manifest, 'root'>): Promise<void> {
-  for await (const { hash, node } of manifestNodes(store, root)) {
+export async function refuseMissingChunks(
+  store: Store,
+  { root }: Pick<Manifest, 'root'>,
+  signal?: AbortSignal,
+): Promise<void> {
+  for await (const { hash, node } of manifestNodes(store, root, { signal })) {
     if (node === undefined) throw deleted(hash);
     const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
     const hashes = [hash, ...chunks];
     const stats = await store.stat(hashes, { held: true });
-    for (const [index, stat] of stats.entries()) if (stat === undefined) await storeAgain(store, hashes[index]!);
+    const missing = new Map(hashes.filter((_, index) => stats[index] === undefined).map((one) => [hashKey(one), one]));
+    for (const one of missing.values()) await storeAgain(store, one);
   }
 }
 

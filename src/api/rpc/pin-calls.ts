@@ -48,7 +48,7 @@ async function addPin(parts: Parts, { name, hash }: AddPinRequest, { signal }: H
     const [found] = await parts.store.stat([blob], { held: true });
     if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted meanwhile`);
     if (kind === 'tree') await refuseIncomplete(parts, blob, signal);
-    if (kind === 'file') await refuseMissingChunks(parts.store, { root: blob });
+    if (kind === 'file') await refuseMissingChunks(parts.store, { root: blob }, signal);
   };
   return parts.pins.add({ name, blob, kind: await pinnedKind(parts.store, blob) }, look);
 }

@@ -14,6 +14,9 @@ export const filesLimits = {
   manifestRowsCountMax: 512,
   /** Levels of a manifest, its leaves included. */
   manifestHeightMax: 5,
+  /** What a manifest that a client has stored itself may expand to: 64 TiB in chunks of the default average size. */
+  storedFileChunksCountMax: 512 ** 3,
+  storedFileBytesMax: 64 * 1024 * gib,
   /** Bytes of one node of a manifest: 512 rows of 72 bytes behind a head of 24. */
   manifestNodeBytesMax: 24 + 512 * 72,
   /**

@@ -92,9 +92,9 @@ function collectionRoutes({ files, cluster }: FileRoutesParts): ApiRoute[] {
         ...ifExistsQuery,
       }),
       data: fileDetails,
-      async handle({ body, checkTag }) {
+      async handle({ body, checkTag, exchange: { signal } }) {
         cluster.refuseWrites();
-        const options = { ifExists: body.if_exists, when: whenFile(checkTag), contentType: body.content_type };
+        const options = { ifExists: body.if_exists, when: whenFile(checkTag), contentType: body.content_type, signal };
         const info = await files.addStored(body.file_name, parseHash(body.manifest), options);
         return fileDetailsData(info, cluster.copyCount());
       },
