@@ -15,4 +15,8 @@ lint:
     - proto/opentelemetry
 breaking:
   use:
-    - WIRE_JSON
+    # The strictest category: programs that were generated from a release also depend on its names, files and RPCs.
+    - FILE
+  # 0.1.0 named no Go packages, so no Go code could be generated from it as it was.
+  except:
+    - FILE_SAME_GO_PACKAGE

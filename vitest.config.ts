@@ -1,39 +1,46 @@
-import { randomInt } from 'node:crypto';
+// A test file's name says its tier, and each tier is a project. docs/TESTING.md describes them.
+
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { cheapPasswords } from './test/support/cheap-passwords.js';
 import { compiledSource } from './test/support/compiled-source.js';
 
-// Where it is set, each start of Node reads all those certificates, and the tests start Node a thousand times. None of them
-// speaks to anybody outside.
+// If it is set, each start of Node reads all those certificates, and the tests start Node a thousand times.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
-// Random tests are the same in every run, unless CAIRN_SEED is set, or CAIRN_SECONDS asks for more of them. This file is read
-// once for each project.
-if (process.env.CAIRN_SEED === undefined) {
-  process.env.CAIRN_SEED = String(process.env.CAIRN_SECONDS === undefined ? 1 : randomInt(2 ** 32));
-  process.stderr.write(`Random tests begin with CAIRN_SEED=${process.env.CAIRN_SEED}\n`);
-}
-const secondsEach = Number(process.env.CAIRN_SECONDS ?? 0);
+const minute = 60_000;
 
-const tiers = ['unit', 'integration', 'system'];
+/** In the order in which they run. */
+const tiers = [
+  { name: 'unit', timeout: 5 * minute },
+  { name: 'integration', timeout: 5 * minute },
+  // On a new machine, some of these first download and compile their clients.
+  { name: 'system', timeout: 15 * minute },
+];
 
 export default defineConfig({
   plugins: process.env.CAIRN_COMPILED === undefined ? [cheapPasswords] : [cheapPasswords, compiledSource],
   test: {
-    // Tests wait for disks and for each other's processes, so that four more than there are processors keep them busy.
-    maxWorkers: availableParallelism() + 4,
-    setupFiles: ['test/support/equal-bytes.ts'],
-    testTimeout: 300_000,
-    hookTimeout: 300_000,
-    // What is waited for comes at once on a quiet machine, and some seconds later on one that also does other things.
-    expect: { poll: { timeout: 240_000 } },
-    tags: [{ name: 'random', timeout: 600_000 + 1000 * secondsEach }],
-    // Tests make much that is soon forgotten. With the usual 16 MiB for it, a tenth of their time goes into collecting it.
+    // Tests wait for disks and for other processes, so it takes more workers than processors to keep those busy.
+    maxWorkers: availableParallelism() + 3,
+    setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
+    // A condition that holds immediately on an idle machine may take long on a busy one.
+    expect: { poll: { timeout: 4 * minute } },
+    tags: [{ name: 'random' }],
+    // Tests allocate many short-lived objects. With the default of 16 MiB, garbage collection takes a tenth of their time.
     execArgv: ['--max-semi-space-size=64'],
     globalSetup: ['test/support/bundle-command.ts'],
-    // One process after another would load the same modules hundreds of times.
+    // A process per file would load the same modules hundreds of times.
     isolate: false,
-    projects: tiers.map((name) => ({ extends: true, test: { name, include: [`test/**/*.${name}.test.ts`] } })),
+    projects: tiers.map(({ name, timeout }, index) => ({
+      extends: true,
+      test: {
+        name,
+        include: [`test/**/*.${name}.test.ts`],
+        testTimeout: timeout,
+        hookTimeout: timeout,
+        sequence: { groupOrder: index },
+      },
+    })),
   },
 });

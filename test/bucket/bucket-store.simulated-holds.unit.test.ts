@@ -23,7 +23,6 @@ async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug
   }
 }
 
-// One test, so that `npm run test:engines` gives both kinds of lives the same half hour.
 itRandom('keeps parts that clients of any node hold or have named, and no others', 2, async (random) => {
   const { brokenHoldsCount, deletedCount } = await nameParts(random, true);
   expect(brokenHoldsCount).toBe(0);

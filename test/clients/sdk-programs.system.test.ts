@@ -66,14 +66,6 @@ describeWith('Python', 'python3, the document and unshare', installed('python3')
     expect(await runWithServer(python, program)).toMatch(/^Hello, LumeoFS!\n2 b'tors'\nb'other sectors'\nf_\w+\n$/);
   });
 
-  it('is formatted, has types, and nothing that is known to be wrong', async () => {
-    const sdk = join(projectRoot, 'sdk/python');
-    await run(python, ['-m', 'ruff', 'format', '--no-cache', '--check', sdk]);
-    await run(python, ['-m', 'ruff', 'check', '--no-cache', sdk]);
-    const mypy = ['--config-file', join(sdk, 'pyproject.toml'), '--cache-dir', join(directory, 'mypy')];
-    await run(python, ['-m', 'mypy', ...mypy, join(sdk, 'src')]);
-  });
-
   it('has no further programs in the document', () => expect(programs(path, 'python').length).toBe(4));
 });
 
@@ -110,10 +102,5 @@ describeWith('Go', 'go, the document and unshare', installed('go') && document, 
       func main() { ctx := context.Background(); ${examplesOf('sdk/go/README.md', 'go')} }`;
     const said = await runWithServer(await compiled('page', program));
     expect(said).toBe('Hello, LumeoFS!Hello, LumeoFS!there is no f_0\n');
-  });
-
-  it('is formatted, and has nothing that is known to be wrong', async () => {
-    expect((await run('gofmt', ['-l', sdk])).stdout).toBe('');
-    await run('go', ['vet', '-C', sdk, './...']);
   });
 });

@@ -60,19 +60,7 @@ export async function rustProgram(): Promise<string> {
   return join(target, 'debug/grpc-call');
 }
 
-/** Made anew only when `made-of` is not what it was made of. */
-const makePython = `
-  cat "$2" "$3/pyproject.toml" | cmp -s - "$1/made-of" && exit
-  rm -rf "$1"
-  python3 -m venv "$1"
-  "$1/bin/python" -m pip install --quiet --requirement "$2" --editable "$3[dev]"
-  cat "$2" "$3/pyproject.toml" >"$1/made-of"`;
-
-/** A Python that has the packages of the list here, and the project's own client. Test files that run side by side share it. */
+/** A Python that has the packages of the list here, and the project's own client. */
 export async function pythonProgram(): Promise<string> {
-  const environment = join(madeDirectory, 'python');
-  await mkdir(madeDirectory, { recursive: true });
-  const sources = [join(clientsDirectory, 'python/requirements.txt'), join(projectRoot, 'sdk/python')];
-  await run('flock', [`${environment}.lock`, 'sh', '-ec', makePython, 'sh', environment, ...sources]);
-  return join(environment, 'bin/python');
+  return (await run(join(clientsDirectory, 'make-python'), [])).stdout.trim();
 }

@@ -9,12 +9,12 @@ import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
 import { startCairnServer } from '../support/cairn-process.js';
+import { type Chaos, itChaos } from '../support/it-random.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 
 const mib = 2 ** 20;
 const bytesMax = 16 * mib;
-const seconds = Number(process.env.CAIRN_SECONDS ?? 6);
 const flags = ['--max-size', '16MiB', '--keep', '2s', '--workers', '1'];
 
 interface Told {
@@ -63,9 +63,7 @@ describe.each([
   { name: 'one server', start: startOne },
   { name: 'three servers', start: startThree },
 ])('a cache on $name', ({ start }) => {
-  it('never passes its size, nor loses what it has promised to keep', { timeout: 1000 * (300 + 2 * seconds) }, () =>
-    useCache(start),
-  );
+  itChaos('never passes its size, nor loses what it has promised to keep', 6, (chaos) => useCache(start, chaos));
 });
 
 it('becomes of servers that kept everything, when all were stopped', { timeout: 120_000 }, async () => {
@@ -82,7 +80,7 @@ it('becomes of servers that kept everything, when all were stopped', { timeout: 
   }
 });
 
-async function useCache(start: (work: string) => Promise<Servers>): Promise<void> {
+async function useCache(start: (work: string) => Promise<Servers>, { seed, seconds }: Chaos): Promise<void> {
   const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
   const servers = await start(work);
   let turn = 0;
@@ -137,7 +135,7 @@ async function useCache(start: (work: string) => Promise<Servers>): Promise<void
   try {
     await Promise.all(
       Array.from({ length: 4 }, async (_, actor) => {
-        const random = seededRandom(actor);
+        const random = seededRandom(4 * seed + actor);
         // On a slow machine it takes longer until something has to go.
         while (Date.now() < end || counts.gone + counts.missing === 0) {
           await write(random);

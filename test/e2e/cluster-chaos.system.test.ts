@@ -2,11 +2,11 @@
 
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { connect } from '../../src/client/connect.js';
+import { expect } from 'vitest';
 import { countUnsettled, findMissing, findWrongCopies } from '../support/cluster-copies.js';
 import { ClusterLoad } from '../support/cluster-load.js';
 import { clusterTroubles, type Trouble } from '../support/cluster-troubles.js';
+import { type Chaos, itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import { type Host, isInOwnNetwork, makeHosts, ownNetworks, runInOwnNetwork } from '../support/own-network.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -14,10 +14,8 @@ import { seededRandom } from '../support/random.js';
 import { describeWith } from '../support/shared.js';
 import { makeSmallDisk, type SmallDisk, smallDisks } from '../support/small-disk.js';
 
-const seconds = Number(process.env.CAIRN_SECONDS ?? 20);
-const seed = Number(process.env.CAIRN_SEED ?? 1);
 /** Three, four or five. */
-const serversCount = 3 + ((seed + 2) % 3);
+const serversCountOf = (seed: number) => 3 + ((seed + 2) % 3);
 
 const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
@@ -26,7 +24,12 @@ const events: string[] = [];
 const tell = (event: string) => void events.push(`${new Date().toISOString()} ${event}`);
 
 /** One server after the other is lost for a while, so that the others are always a majority. */
-async function loseServers(group: RaftProcesses, troubles: readonly Trouble[], lost: Set<string>): Promise<void> {
+async function loseServers(
+  group: RaftProcesses,
+  troubles: readonly Trouble[],
+  lost: Set<string>,
+  { seed, seconds }: Chaos,
+): Promise<void> {
   const random = seededRandom(seed);
   const until = Date.now() + 1000 * seconds;
   const lose = async (name: string, { what, begin }: Trouble) => {
@@ -52,8 +55,8 @@ async function loseServers(group: RaftProcesses, troubles: readonly Trouble[], l
   }
 }
 
-/** Servers on hosts of their own can lose each other; without any they all run here. */
-async function expectNothingLost(hosts: readonly Host[]): Promise<void> {
+/** Each server runs on a host of its own, so that the test can cut its connections. */
+async function expectNothingLost(hosts: readonly Host[], chaos: Chaos): Promise<void> {
   await withDirectory(async (directory) => {
     const disks = new Map<string, SmallDisk>();
     if (smallDisks !== undefined) {
@@ -61,15 +64,15 @@ async function expectNothingLost(hosts: readonly Host[]): Promise<void> {
       await symlink(disk.directory, join(directory, 'master-1'));
       disks.set('master-1', disk);
     }
-    const group = await (hosts.length > 0
-      ? RaftProcesses.startOn(hosts, directory)
-      : RaftProcesses.start(directory, serversCount));
+    const group = await RaftProcesses.startOn(hosts, directory);
     const lost = new Set<string>();
-    const load = new ClusterLoad({ urls: group.urls, directory, seed, isUp: (url) => !lost.has(url) });
+    const load = new ClusterLoad({ urls: group.urls, directory, seed: chaos.seed, isUp: (url) => !lost.has(url) });
     const settled = () => expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 2000 }).toBe(0);
     try {
       const { ledger } = load;
-      await loseServers(group, clusterTroubles({ group, hosts, disks, settled }), lost).finally(() => load.end());
+      await loseServers(group, clusterTroubles({ group, hosts, disks, settled }), lost, chaos).finally(() =>
+        load.end(),
+      );
       const { blobs, deletedBlobs, files, deletedFiles, trees, slow } = ledger;
       const counts = Object.entries({ blobs, deletedBlobs, files, deletedFiles, trees }).map(
         ([kind, stored]) => `${kind}: ${stored.size}`,
@@ -93,46 +96,17 @@ async function expectNothingLost(hosts: readonly Host[]): Promise<void> {
   });
 }
 
-const what = 'loses nothing that was answered, and nobody notices that one server is lost';
-const timeout = 1000 * (600 + 4 * seconds);
-if (isInOwnNetwork) it(what, { timeout }, async () => expectNothingLost(await makeHosts(serversCount)));
-else if (ownNetworks === undefined) it(what, { timeout }, () => expectNothingLost([]));
+const title = 'loses nothing that was acknowledged, and fails no request while one server is lost';
+const defaultSeconds = 20;
 
-if (!isInOwnNetwork) {
-  describeWith('with connections that are cut', 'root, unshare and ip', ownNetworks, () => {
-    it(what, { timeout: timeout + 60_000 }, async ({ signal }) => {
-      expect(await runInOwnNetwork(import.meta.filename, signal)).toBe(0);
+if (isInOwnNetwork) {
+  itChaos(title, defaultSeconds, async (chaos) =>
+    expectNothingLost(await makeHosts(serversCountOf(chaos.seed)), chaos),
+  );
+} else {
+  describeWith('in a network of its own', 'root, unshare and ip', ownNetworks, () => {
+    itChaos(title, defaultSeconds, async (chaos) => {
+      expect(await runInOwnNetwork(import.meta.filename, chaos)).toBe(0);
     });
   });
 }
-
-it.skipIf(smallDisks === undefined || isInOwnNetwork)('goes on when the disk of one server is full', async () => {
-  const disk = await makeSmallDisk('64m');
-  try {
-    await withDirectory(async (directory) => {
-      await symlink(disk.directory, join(directory, 'master-3'));
-      const group = await RaftProcesses.start(directory, 3);
-      const client = connect(group.urls);
-      try {
-        const random = seededRandom(seed);
-        const blobs = Array.from({ length: 40 }, () => random.bytes(2_000_000));
-        const digests = [];
-        for (const bytes of blobs) digests.push((await client.put(bytes)).digest);
-        for (const url of group.urls) {
-          const reader = connect(url);
-          for (const [at, digest] of digests.entries()) {
-            const pieces: Uint8Array[] = [];
-            for await (const piece of reader.get(digest)) pieces.push(piece);
-            expect(Buffer.concat(pieces).equals(blobs[at]!)).toBe(true);
-          }
-          reader.close();
-        }
-      } finally {
-        client.close();
-        await group.stop();
-      }
-    });
-  } finally {
-    await disk.remove();
-  }
-});

@@ -2,7 +2,7 @@
 
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/connect.js';
 import { runCairn } from '../support/cairn-process.js';
@@ -12,9 +12,8 @@ import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { compileRelease, findRelease } from '../support/released-program.js';
+import { describeWith } from '../support/shared.js';
 
-/** To make copies of everything takes longest. */
-const makesCopies = process.env.CAIRN_SECONDS !== undefined;
 const random = seededRandom(1);
 
 async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
@@ -27,15 +26,12 @@ async function storeBlobs(url: string, { blobs }: Ledger): Promise<void> {
   client.close();
 }
 
-const release = findRelease('0.1.0');
-
-// A shallow clone lacks the history, and nobody can install that.
-describe.skipIf(release === undefined)('a group of release 0.1.0', () => {
+describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0.1.0'), (release) => {
   it('is upgraded one server after another, and loses nothing', { timeout: 1_200_000 }, async () => {
     await withDirectory(async (directory) => {
-      const old = join(directory, release!);
+      const old = join(directory, release);
       await mkdir(old);
-      const program = await compileRelease(release!, old);
+      const program = await compileRelease(release, old);
       const group = await RaftProcesses.start(directory, 3, { program });
       // That release keeps blobs where they were stored, so the clients know one server alone.
       const [server, ...others] = group.urls as [string, ...string[]];
@@ -49,16 +45,14 @@ describe.skipIf(release === undefined)('a group of release 0.1.0', () => {
           await group.start(name);
           await storeBlobs(group.urlOf(name)!, ledgers.get(group.urlOf(name)!)!);
         }
-        if (makesCopies) expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
+        expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
         await load.end();
         for (const [url, ledger] of ledgers) expect(await findMissing(url, ledger, directory)).toEqual([]);
-        if (!makesCopies) expect(await runCairn(['cluster', 'replicas', '3'], { server })).toMatchObject({ code: 0 });
         // From the first copy on, the release before is refused, which would delete what others need.
         await expect.poll(() => countUnsettled(group.urls)).toBeLessThan(Number.POSITIVE_INFINITY);
         group.program = program;
         await expect(group.join('late')).rejects.toThrow('it needs a newer release');
         group.program = undefined;
-        if (!makesCopies) return;
         await expect.poll(() => countUnsettled(group.urls), { timeout: 600_000, interval: 5000 }).toBe(0);
         for (const ledger of ledgers.values()) {
           for (const url of group.urls) expect(await findMissing(url, ledger, directory)).toEqual([]);

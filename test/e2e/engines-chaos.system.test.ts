@@ -1,7 +1,7 @@
 // Three servers in front of an object store and etcd, while clients store and delete: servers, members of etcd and the object store
 // are killed or hang, and the road to the bucket is bad. Whatever was answered must hold.
 
-import { expect, it } from 'vitest';
+import { expect } from 'vitest';
 import { cairnServer, type LocalProcess } from '../../src/cli/local-process.js';
 import { connect } from '../../src/client/connect.js';
 import { bundledCairn } from '../support/cairn-process.js';
@@ -10,13 +10,12 @@ import { ClusterLoad } from '../support/cluster-load.js';
 import { etcdProgram, startEtcd } from '../support/etcd.js';
 import { startFaultyProxy } from '../support/faulty-proxy.js';
 import { freePorts } from '../support/free-ports.js';
+import { itChaos } from '../support/it-random.js';
 import { withDirectory } from '../support/local-store.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { startSeaweed, weedProgram } from '../support/seaweedfs.js';
 import { describeWith } from '../support/shared.js';
 
-const seconds = Number(process.env.CAIRN_SECONDS ?? 20);
-const seed = Number(process.env.CAIRN_SEED ?? 1);
 const programs =
   etcdProgram === undefined || weedProgram === undefined ? undefined : { etcd: etcdProgram, weed: weedProgram };
 
@@ -26,7 +25,12 @@ const pause = (milliseconds: number) => new Promise((resolve) => setTimeout(reso
 const events: string[] = [];
 
 /** One process after the other is killed, or hangs, for a while. */
-async function lose(processes: ReadonlyMap<string, LocalProcess>, lost: Set<string>, random: SeededRandom) {
+async function lose(
+  processes: ReadonlyMap<string, LocalProcess>,
+  lost: Set<string>,
+  random: SeededRandom,
+  seconds: number,
+) {
   const until = Date.now() + 1000 * seconds;
   const names = [...processes.keys()];
   for (let turn = 0; turn < 4 || Date.now() < until; turn++) {
@@ -48,7 +52,7 @@ async function lose(processes: ReadonlyMap<string, LocalProcess>, lost: Set<stri
 }
 
 describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed }) => {
-  it('loses nothing that was answered', { timeout: 1000 * (600 + 4 * seconds) }, async () => {
+  itChaos('loses nothing that was acknowledged', 20, async ({ seed, seconds }) => {
     await withDirectory(async (directory) => {
       const random = seededRandom(seed);
       const bucket = await startSeaweed(weed);
@@ -74,7 +78,7 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
           ...servers.map((server, at) => [`server-${at + 1}`, server] as const),
           ...cluster.members.map((member, at) => [`etcd-${at + 1}`, member] as const),
         ]);
-        await lose(processes, lost, random).finally(() => load.end());
+        await lose(processes, lost, random, seconds).finally(() => load.end());
         proxy.share = 0;
         const { blobs, deletedBlobs, files, trees, troubles } = ledger;
         const counts = Object.entries({ blobs, deletedBlobs, files, trees }).map(

@@ -27,6 +27,8 @@ import { fsck } from '../../src/server/fsck/fsck.js';
 import { knownMetadataFile } from '../../src/server/known-metadata-file.js';
 import { readPromises, savePromises } from '../../src/server/promises-file.js';
 import { serveDirectory } from '../support/full-store.js';
+import { itRandom } from '../support/it-random.js';
+import type { SeededRandom } from '../support/random.js';
 import { seededRandom } from '../support/random.js';
 import { uploadTree } from '../support/upload-tree.js';
 
@@ -48,9 +50,6 @@ const dead: readonly { readonly bytes: Uint8Array; readonly reason: string }[] =
   { bytes: deleted, reason: 'the blob was deleted' },
   { bytes: letter, reason: 'a chunk of a file, which was then stored as a blob, too' },
 ];
-
-/** Otherwise bytes of longer files are tried here and there. */
-const isThorough = process.env.CAIRN_SECONDS !== undefined;
 
 let data: string;
 let blobs: CheckedBlobs;
@@ -181,7 +180,12 @@ it('looks at every file of which any byte matters', async () => {
   expect((await filesOfStore()).filter((name) => !known.some(({ files }) => files.test(name)))).toEqual([]);
 });
 
-it.each(finders)('finds every byte that has changed: $files', async ({ files, finds }) => {
+for (const finder of finders) {
+  itRandom(`finds every byte that has changed: ${finder.files}`, 1, (random) => expectFound(finder, random));
+}
+
+/** Changes every byte of short files, and every 31st of longer ones: the seed decides which. */
+async function expectFound({ files, finds }: (typeof finders)[number], random: SeededRandom): Promise<void> {
   const names = (await filesOfStore()).filter(
     (name) => files.test(name) && !harmless.some((one) => one.files.test(name)),
   );
@@ -192,14 +196,15 @@ it.each(finders)('finds every byte that has changed: $files', async ({ files, fi
     const bytes = await readFile(path);
     const missed: number[] = [];
     const file = openSync(path, 'r+');
-    const step = isThorough || bytes.length < 4096 ? 1 : 31;
-    for (let at = 0; at < bytes.length; at += step) {
+    const step = bytes.length < 4096 ? 1 : 31;
+    const first = random.below(step);
+    for (let at = first; at < bytes.length; at += step) {
       const byte = bytes[at]!;
       writeSync(file, Uint8Array.of(byte ^ (1 << (at % 8))), 0, 1, at);
       if (!(await finds(at))) missed.push(at);
       writeSync(file, Uint8Array.of(byte), 0, 1, at);
     }
     closeSync(file);
-    expect(missed, name).toEqual(name.startsWith('log/') ? deadIn(bytes).filter((at) => at % step === 0) : []);
+    expect(missed, name).toEqual(name.startsWith('log/') ? deadIn(bytes).filter((at) => at % step === first) : []);
   }
-});
+}

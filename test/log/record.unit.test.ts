@@ -12,6 +12,7 @@ import {
   recordHeadBytes,
 } from '../../src/log/record.js';
 import { checksumTable } from '../support/checksum-table.js';
+import { itRandom } from '../support/it-random.js';
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const anyRecord = fc.record({
@@ -33,7 +34,7 @@ function headOf(record: NewRecord, salt: Uint8Array, offset: number): Uint8Array
 }
 
 describe('the head of a record', () => {
-  it('comes back as it was, and is valid at its place', () => {
+  itRandom('comes back as it was, and is valid at its place', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, (record, salt, offset) => {
         const head = headOf(record, salt, offset);
@@ -47,10 +48,11 @@ describe('the head of a record', () => {
         expect(length % 8).toBe(0);
         expect(length - head.length - payload.length).toBeLessThan(8);
       }),
+      { seed },
     );
   });
 
-  it('is valid at no other offset, in no other segment and with no other bit', () => {
+  itRandom('is valid at no other offset, in no other segment and with no other bit', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyRecord, anySalt, anyOffset, fc.nat(), (record, salt, offset, n) => {
         const head = headOf(record, salt, offset);
@@ -62,6 +64,7 @@ describe('the head of a record', () => {
         head[n % head.length]! ^= 1 << (n % 8);
         expect(headIsValid(head, mark, offset)).toBe(false);
       }),
+      { seed },
     );
   });
 
@@ -74,7 +77,7 @@ describe('the head of a record', () => {
     expect(recordBytes(3, 1)).toBe(24);
   });
 
-  it('is not seen in arbitrary bytes', () => {
+  itRandom('is not seen in arbitrary bytes', 1, ({ seed }) => {
     fc.assert(
       fc.property(bytes(200), fc.nat(220), anyOffset, (noise, at, offset) => {
         const header = decodeRecordHeader(noise, at);
@@ -83,7 +86,7 @@ describe('the head of a record', () => {
         expect(header.payloadBytes).toBeLessThanOrEqual(limits.recordPayloadBytesMax);
         expect(headIsValid(noise.subarray(at), 1, offset)).toBe(false);
       }),
-      { numRuns: 2000 },
+      { seed, numRuns: 2000 },
     );
   });
 });

@@ -8,6 +8,7 @@ import {
   type SegmentHeader,
   segmentHeaderAreaBytes,
 } from '../../src/log/segment-header.js';
+import { itRandom } from '../support/it-random.js';
 
 const anyHeader = fc.record({
   segment: fc.maxSafeNat(),
@@ -27,17 +28,18 @@ const example: SegmentHeader = {
 };
 
 describe('a segment header', () => {
-  it('comes back as it was', () => {
+  itRandom('comes back as it was', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyHeader, (header) => {
         const area = encodeSegmentHeader(header);
         expect(area).toHaveLength(segmentHeaderAreaBytes);
         expect(decodeSegmentHeader(area)).toEqual(header);
       }),
+      { seed },
     );
   });
 
-  it('survives damage to one of its copies, and is not made up from two damaged ones', () => {
+  itRandom('survives damage to one of its copies, and is not made up from two damaged ones', 1, ({ seed }) => {
     fc.assert(
       fc.property(anyHeader, fc.nat(63), fc.nat(63), (header, first, second) => {
         const area = encodeSegmentHeader(header);
@@ -46,6 +48,7 @@ describe('a segment header', () => {
         area[2048 + second]! ^= 1;
         expect(decodeSegmentHeader(area)).toBeUndefined();
       }),
+      { seed },
     );
   });
 
@@ -65,13 +68,14 @@ describe('a segment header', () => {
     expect(() => decodeSegmentHeader(area)).toThrow(expect.objectContaining({ code: 'failed_precondition' }));
   });
 
-  it('is not seen in arbitrary bytes', () => {
+  itRandom('is not seen in arbitrary bytes', 1, ({ seed }) => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 5000 }), (noise) => {
         expect(decodeSegmentHeader(noise)).toBeUndefined();
         noise.set(encodeSegmentHeader(example).subarray(0, Math.min(8, noise.length)));
         expect(decodeSegmentHeader(noise)).toBeUndefined();
       }),
+      { seed },
     );
   });
 });

@@ -4,6 +4,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join, relative } from 'node:path';
+import type { Chaos } from './it-random.js';
 import { withDirectory } from './local-store.js';
 import { projectRoot } from './project-root.js';
 
@@ -24,14 +25,14 @@ export const ownNetworks: 'possible' | undefined =
     ? 'possible'
     : undefined;
 
-/** Runs the tests of a file in a network of their own, in which `isInOwnNetwork` is true. Resolves with the exit code. */
-export function runInOwnNetwork(file: string, signal: AbortSignal): Promise<number | null> {
+/** Runs the chaos test of a file in a network of its own, in which `isInOwnNetwork` is true. Resolves with the exit code. */
+export function runInOwnNetwork(file: string, { seed, seconds, signal }: Chaos): Promise<number | null> {
   return withDirectory(async (temporary) => {
     const vitest = join(projectRoot, 'node_modules/vitest/vitest.mjs');
-    const args = [process.execPath, vitest, 'run', relative(projectRoot, file)];
+    const args = [process.execPath, vitest, 'run', relative(projectRoot, file), '--tags-filter=random'];
     const child = spawn('unshare', inOwnNetwork('exec "$0" "$@"', args), {
       cwd: projectRoot,
-      env: { ...process.env, [variable]: '1', TMPDIR: temporary },
+      env: { ...process.env, [variable]: '1', TMPDIR: temporary, CAIRN_SEED: `${seed}`, CAIRN_SECONDS: `${seconds}` },
       stdio: ['ignore', 'pipe', 'inherit'],
       signal,
       // Everything inside dies with it.

@@ -1,0 +1,85 @@
+// Runs a real vitest on a small project whose tests hang, skip and replay seeds, and judges its report as CI does.
+
+import { execFile } from 'node:child_process';
+import { cp, mkdir, symlink, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { withDirectory } from '../support/local-store.js';
+import { projectRoot } from '../support/project-root.js';
+import { failedSeedLines } from './soak-plan.js';
+import { parseTestList } from './test-lists.js';
+import { judge } from './verdict.js';
+import { readReport } from './vitest-report.js';
+
+const support = ['it-random', 'project-root', 'random', 'watch-tests', 'watchdog'].map((name) => `support/${name}.ts`);
+const imports = "import { it } from 'vitest'; import { itRandom } from './support/it-random.js';\n";
+
+/** Runs one test file. */
+function runVitest(code: string, { seeds = '', env = {} } = {}) {
+  return withDirectory(async (root) => {
+    await mkdir(join(root, 'test'));
+    await symlink(join(projectRoot, 'node_modules'), join(root, 'node_modules'));
+    for (const path of [...support, 'ci/test-lists.ts'])
+      await cp(join(projectRoot, 'test', path), join(root, 'test', path));
+    const test = { setupFiles: ['test/support/watch-tests.ts'], tags: [{ name: 'random' }], cache: false };
+    await writeFile(join(root, 'vitest.config.mjs'), `export default ${JSON.stringify({ test })};`);
+    await writeFile(join(root, 'test/failed-seeds.txt'), seeds);
+    await writeFile(join(root, 'test/a.test.ts'), imports + code);
+
+    const args = [
+      'node_modules/vitest/vitest.mjs',
+      'run',
+      '--configLoader=native',
+      '--reporter=json',
+      '--outputFile=report.json',
+    ];
+    const { exitCode, stderr } = await new Promise<{ exitCode: number; stderr: string }>((resolve) => {
+      execFile(process.execPath, args, { cwd: root, env }, (error, _, stderr) =>
+        resolve({ exitCode: Number(error?.code ?? 0), stderr }),
+      );
+    });
+    const files = readReport(join(root, 'report.json'), root);
+    const stages = [{ name: 'only', exitCode, files }];
+    const verdict = judge({
+      stages,
+      filesOnDisk: ['test/a.test.ts'],
+      allowedSkips: [],
+      failedSeeds: parseTestList(seeds),
+    });
+    return { ...verdict, files, stderr };
+  });
+}
+
+it('fails a promise that never settles, a skipped test and a listed seed that fails again', async () => {
+  const line = 'test/a.test.ts | random | 77';
+  const { passedCount, failures, files } = await runVitest(
+    `it('waits', { timeout: 10 }, () => new Promise(() => {}));
+     it.skip('is left out', () => {});
+     itRandom('random', 3, ({ seed }) => { if (seed === 77) throw new Error('found'); });
+     itRandom('fails', 3, ({ seed }) => { if (seed === 2) throw new Error('found'); });`,
+    { seeds: line },
+  );
+  expect(passedCount).toBe(1);
+  expect(failures).toEqual(
+    [/: waits\n/, /is left out.*skipped/, /random \(seed 77\)\n/, /: fails\n/].map((want) =>
+      expect.stringMatching(want),
+    ),
+  );
+  expect(failedSeedLines(files!)).toContain('test/a.test.ts | fails | 2');
+});
+
+it('fails a synchronous loop, and prints its seed', async () => {
+  const { failures, stderr } = await runVitest("itRandom('spins', 3, ({ seed }) => { while (seed === 2); });", {
+    env: { CAIRN_BLOCKED_SECONDS: '3' },
+  });
+  expect(failures).not.toEqual([]);
+  expect(stderr).toContain('\ntest/a.test.ts | spins | 2\n');
+});
+
+it('finds no report where vitest has left none, or a part of one', () =>
+  withDirectory(async (root) => {
+    const path = join(root, 'report.json');
+    expect(readReport(path, root)).toBeUndefined();
+    await writeFile(path, '{"testResults":[');
+    expect(readReport(path, root)).toBeUndefined();
+  }));
