@@ -110,8 +110,8 @@ function dropBytes(pieces: Uint8Array[], count: number): Uint8Array[] {
   return left;
 }
 
-function openDescriptor(path: string, flags: string): Promise<number> {
-  return call<number>('opening', path, (done) => fs.open(path, flags, 0o644, done));
+function openDescriptor(path: string, flags: string, mode?: number): Promise<number> {
+  return call<number>('opening', path, (done) => fs.open(path, flags, mode, done));
 }
 
 async function syncDirectory(path: string): Promise<void> {
@@ -123,9 +123,11 @@ async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-async function makeDirectory(given: string): Promise<void> {
+async function makeDirectory(given: string, mode: number): Promise<void> {
   const path = resolve(given);
-  const topMade = await call<string | undefined>('making', path, (done) => fs.mkdir(path, { recursive: true }, done));
+  const topMade = await call<string | undefined>('making', path, (done) =>
+    fs.mkdir(path, { recursive: true, mode }, done),
+  );
   if (topMade === undefined) {
     // An earlier process may have made the directory, but ended before that
     // was durable. This process may lack the right to open the parent.
@@ -149,9 +151,10 @@ async function unlessAbsent<T>(result: Promise<T>): Promise<T | undefined> {
   }
 }
 
-export const nodeFileSystem: FileSystem = {
+/** `modes` are those of new files and directories, before the umask is applied. */
+const fileSystemWith = (modes: { readonly file: number; readonly directory: number }): FileSystem => ({
   async create(path) {
-    return new NodeFile(path, await openDescriptor(path, 'wx+'));
+    return new NodeFile(path, await openDescriptor(path, 'wx+', modes.file));
   },
 
   async open(path, mode) {
@@ -168,7 +171,7 @@ export const nodeFileSystem: FileSystem = {
   removeDirectory: (path) =>
     call<void>('removing', path, (done) => fs.rm(path, { recursive: true, force: true }, done)),
 
-  makeDirectory,
+  makeDirectory: (path) => makeDirectory(path, modes.directory),
 
   async list(directory) {
     const names = await unlessAbsent(call<string[]>('listing', directory, (done) => fs.readdir(directory, done)));
@@ -178,5 +181,11 @@ export const nodeFileSystem: FileSystem = {
   syncDirectory,
   space: diskSpaceOf,
 
-  lock: (path, note) => lockFile(path, note, async () => new NodeFile(path, await openDescriptor(path, 'a+'))),
-};
+  lock: (path, note) =>
+    lockFile(path, note, async () => new NodeFile(path, await openDescriptor(path, 'a+', modes.file))),
+});
+
+export const nodeFileSystem: FileSystem = fileSystemWith({ file: 0o644, directory: 0o777 });
+
+/** For what holds secrets: only the owner has access to new files and directories, whatever the umask is. */
+export const privateFileSystem: FileSystem = fileSystemWith({ file: 0o600, directory: 0o700 });

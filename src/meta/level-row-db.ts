@@ -1,13 +1,18 @@
-// Rows in LevelDB. One process holds the directory at a time.
+// Rows in LevelDB. One process holds the directory at a time. The rows include secrets, so a new directory is for its owner alone.
 
+import { chmod } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { limits } from '../base/limits.js';
 import { LevelDb, type LevelDbOptions, type LevelReader } from '../base/node/level-db.js';
-import { promptReads } from '../log/node-file-system.js';
+import { nodeFileSystem, privateFileSystem, promptReads } from '../log/node-file-system.js';
 import type { RowDb, RowReader } from './row-db.js';
 
 /** Makes the database if there is none. Throws `unavailable` while another process has it open, `corrupt` if it is damaged. */
 export async function openLevelRowDb(directory: string, options?: LevelDbOptions): Promise<RowDb> {
+  await nodeFileSystem.makeDirectory(dirname(directory));
+  await privateFileSystem.makeDirectory(directory);
   const db = await LevelDb.open(directory, 'the metadata', options);
+  await restrictFiles(directory);
   return {
     ...reader(db),
     async getMany(keys) {
@@ -21,8 +26,20 @@ export async function openLevelRowDb(directory: string, options?: LevelDbOptions
       db.write((set) => {
         for (const { key, value } of changes) set(key, value);
       }),
-    close: () => db.close(),
+    async close() {
+      await db.close();
+      await restrictFiles(directory);
+    },
   };
+}
+
+/**
+ * LevelDB creates files by the umask, and the directory's mode is what protects them. Their own modes matter to copies that are made
+ * file by file. Never fails: LevelDB may remove a file meanwhile, and some file systems have no modes.
+ */
+async function restrictFiles(directory: string): Promise<void> {
+  const names = await privateFileSystem.list(directory).catch(() => []);
+  await Promise.allSettled(names.map((name) => chmod(join(directory, name), 0o600)));
 }
 
 /**

@@ -10,6 +10,7 @@ import type { LocalStore } from '../cas/local-store.js';
 import { openLocalStore } from '../cas/open-local-store.js';
 import type { IndexHome } from '../cas/rows/index-db.js';
 import { levelIndexHome } from '../cas/rows/level-index.js';
+import type { FileSystem } from '../log/file-system.js';
 import { nodeFileSystem } from '../log/node-file-system.js';
 import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
@@ -23,6 +24,8 @@ export interface DataDirectoryParts {
   readonly onSyncFailure?: (() => void) | undefined;
   /** Told when the disk is full, and when it has room again. */
   readonly onFull?: ((isFull: boolean) => void) | undefined;
+  /** By default one whose files other users can read, as the umask allows. */
+  readonly fs?: FileSystem | undefined;
   readonly quota?: Quota | undefined;
   /** Changes how the index is opened. */
   readonly adaptIndex?: (home: IndexHome) => IndexHome;
@@ -44,12 +47,18 @@ export async function refuseBucket(data: string): Promise<void> {
 }
 
 /** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
-export function openDataDirectory({ config, logger, adaptIndex, ...parts }: DataDirectoryParts): Promise<LocalStore> {
+export function openDataDirectory({
+  config,
+  logger,
+  adaptIndex,
+  fs,
+  ...parts
+}: DataDirectoryParts): Promise<LocalStore> {
   const index = levelIndexHome(join(config.data, 'index'));
   return openLocalStore({
     ...parts,
     directory: config.data,
-    fs: nodeFileSystem,
+    fs: fs ?? nodeFileSystem,
     index: adaptIndex?.(index) ?? index,
     durability: config.durability,
     indexMemoryBytes: config.indexMemoryBytes,

@@ -18,6 +18,7 @@ import { MemoryRowDb } from '../meta/memory-row-db.js';
 import type { Members } from '../meta/raft/members.js';
 import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
+import { warnIfOpen } from './private-directory.js';
 import { type RaftThread, startRaftThread } from './raft-thread.js';
 import { readPem } from './read-pem.js';
 import { tracedKv } from './traced-parts.js';
@@ -54,6 +55,8 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
     });
     return { kv: tracedKv(kv, tracer), members: undefined, close: () => kv.close() };
   }
+  if (config.store === undefined)
+    for (const name of ['meta', 'raft']) await warnIfOpen(logger, join(config.data, name));
   const onTrouble = (err: CairnError | undefined) => {
     setReadOnly(err?.code);
     if (err === undefined) logger.info('the metadata takes writes again');

@@ -17,7 +17,7 @@ import type { ServerConfig } from './config.js';
 import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 
-export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random'> {
+export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random' | 'fs'> {
   readonly config: ServerConfig;
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
@@ -46,11 +46,11 @@ export async function openStores(parts: OpenStoresParts): Promise<OpenedStores> 
 }
 
 async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
-  const { config, logger, clock, random, tracer, quota, setReadOnly } = parts;
+  const { config, logger, clock, random, tracer, quota, fs, setReadOnly } = parts;
   const store =
     config.store ??
     (await openDataDirectory({
-      ...{ config, logger, clock, random, quota, ...(adaptIndex && { adaptIndex }) },
+      ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
       onSyncFailure: () => setReadOnly('store', 'storage'),
       onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
     }));

@@ -4,7 +4,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../base/clock.js';
 import { systemRandom } from '../base/random.js';
-import { nodeFileSystem } from '../log/node-file-system.js';
+import { privateFileSystem } from '../log/node-file-system.js';
 import { membersOf } from '../meta/raft/members.js';
 import { RaftKv } from '../meta/raft/raft-kv.js';
 import { RaftNode, type RaftNodeOptions } from '../meta/raft/raft-node.js';
@@ -31,7 +31,7 @@ const handlers: Record<string, Handlers[string]> = {
         options,
         directory,
         metadata,
-        fs: nodeFileSystem,
+        fs: privateFileSystem,
         clock: systemClock,
         random: systemRandom,
         logger: {

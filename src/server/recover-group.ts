@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
-import { nodeFileSystem } from '../log/node-file-system.js';
+import { nodeFileSystem, privateFileSystem } from '../log/node-file-system.js';
 import { type Recovered, recoverAlone } from '../meta/raft/recover-alone.js';
 import { serverConfig } from './config.js';
 import { openDataDirectory } from './data-directory.js';
@@ -21,7 +21,7 @@ export async function recoverGroup(data: string): Promise<Recovered> {
   // The store is opened for the sake of its lock, which a running server would hold.
   const store = await openDataDirectory({ config, ...parts });
   try {
-    return await recoverAlone({ ...parts, fs: nodeFileSystem, directory: join(data, 'raft') });
+    return await recoverAlone({ ...parts, fs: privateFileSystem, directory: join(data, 'raft') });
   } finally {
     await store.close();
   }

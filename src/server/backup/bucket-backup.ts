@@ -13,7 +13,7 @@ import { endOfSession } from '../../bucket/heartbeat.js';
 import { openBucketStore } from '../../bucket/open-bucket-store.js';
 import { nameBehind, sessionsPrefix, storeIdKey } from '../../bucket/order-rows.js';
 import { levelIndexHome } from '../../cas/rows/level-index.js';
-import { nodeFileSystem as fs } from '../../log/node-file-system.js';
+import { privateFileSystem as fs } from '../../log/node-file-system.js';
 import { prefixRange, textKey } from '../../meta/keys.js';
 import { KvState } from '../../meta/kv-state.js';
 import { LevelKv } from '../../meta/level-kv.js';

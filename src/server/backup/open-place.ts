@@ -6,7 +6,8 @@ import { CairnError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { LocalStore } from '../../cas/local-store.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
-import { nodeFileSystem } from '../../log/node-file-system.js';
+import type { FileSystem } from '../../log/file-system.js';
+import { nodeFileSystem, privateFileSystem } from '../../log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
 import { openObjectStore } from '../../objects/open-object-store.js';
 import { MetadataWitness } from '../../retain/known-metadata.js';
@@ -15,6 +16,7 @@ import { knownMetadataFile } from '../known-metadata-file.js';
 import { createLogger } from '../logger.js';
 import { surroundings } from '../open-bucket.js';
 import { openStores } from '../open-stores.js';
+import { makePrivateDirectory, warnIfOpen } from '../private-directory.js';
 import { rootKinds } from '../root-kinds.js';
 import { openBucketBackup } from './bucket-backup.js';
 
@@ -35,17 +37,20 @@ async function openBucket(url: string, isWritten: boolean): Promise<PlaceStore> 
 }
 
 async function openDirectory(data: string, isWritten: boolean): Promise<PlaceStore> {
-  if (!isWritten && !(await nodeFileSystem.list(data)).includes('CAIRN')) {
-    throw new CairnError('not_found', `there is no backup in ${data}`);
-  }
-  return openStopped(data);
+  const names = await nodeFileSystem.list(data);
+  if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
+  // The blobs of a backup include the hashes of passwords.
+  if (names.length === 0) await makePrivateDirectory(data);
+  const place = await openStopped(data, privateFileSystem);
+  await warnIfOpen(createLogger('warn'), data);
+  return place;
 }
 
 /** Opens a data directory that no server has open, or makes it. */
-export async function openStopped(data: string): Promise<PlaceStore> {
+export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceStore> {
   const logger = createLogger('warn');
   const { store, metadata } = await openStores({
-    ...{ ...machine, config: serverConfig({ data }), logger },
+    ...{ ...machine, config: serverConfig({ data }), logger, fs },
     setReadOnly: () => {},
   });
   return {

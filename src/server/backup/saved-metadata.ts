@@ -9,7 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { Places } from '../../base/places.js';
 import type { OpenFile } from '../../log/file-system.js';
-import { nodeFileSystem as fs } from '../../log/node-file-system.js';
+import { privateFileSystem as fs } from '../../log/node-file-system.js';
 import { loadSnapshot, writeSnapshot } from '../../meta/raft/snapshot-file.js';
 import type { RowDb } from '../../meta/row-db.js';
 import type { ObjectStore } from '../../objects/object-store.js';
