@@ -39,6 +39,10 @@ export function addTokenCommand(program: Command): void {
         else {
           output.line(made.token);
           note(`token ${made.id}`);
+          if (expires === undefined && made.expiresAt !== undefined) {
+            const advice = 'for one that lasts, log in again or give --user';
+            note(`it ends with the login or token that created it, by ${formatTime(made.expiresAt)}: ${advice}`);
+          }
         }
       }),
     );
@@ -51,7 +55,7 @@ export function addTokenCommand(program: Command): void {
       }),
     );
   add('revoke')
-    .description('make tokens worthless, at once')
+    .description('revoke tokens, and those that were created with them')
     .argument('<id...>', 'as "token list" prints them')
     .action((ids: string[], flags: TokenFlags, command: Command) =>
       runAccountCommand(command, async (admin, { fail }) => {

@@ -4,6 +4,7 @@ import { Argument, type Command, Option } from 'commander';
 import { formatTime } from '../base/clock.js';
 import type { AccountInfo, RoleName } from '../client/account-client.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
+import type { ConnectionFlags } from './command/connection.js';
 import { formatPath } from './command/format.js';
 import { readNewPassword, readOwnPassword } from './terminal/secret-input.js';
 
@@ -56,11 +57,13 @@ export function addUserCommand(program: Command): void {
       runAccountCommand(command, (admin) => admin.removeAccount(name)),
     );
   addAccountOptions(user.command('passwd'))
-    .description('set a password and end the logins made with the old one; without a name, that of --user')
+    .description('set a password and end the logins made with the old one; without a name, your own')
     .argument('[name]')
     .action((name: string | undefined, _flags: object, command: Command) =>
-      runAccountCommand(command, async (admin) => {
-        const { user: own } = command.optsWithGlobals<{ user?: string }>();
+      runAccountCommand(command, async (admin, { client }) => {
+        const { user, data, cert } = command.optsWithGlobals<AccountFlags & ConnectionFlags>();
+        const asksServer = user === undefined && data === undefined && cert === undefined;
+        const own = asksServer ? (await (await client.accounts()).self()).account?.name || undefined : user;
         const isOwn = name === undefined || name === own;
         const oldPassword = isOwn && own !== undefined ? await readOwnPassword(own) : undefined;
         await admin.setPassword(name, await readNewPassword(name ?? own ?? 'your account'), oldPassword);

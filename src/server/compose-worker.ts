@@ -5,6 +5,7 @@ import { setMaxListeners } from 'node:events';
 import type { Gate } from '../api/auth/gate.js';
 import { NodeGate } from '../api/auth/node-tokens.js';
 import { everybody, type Principal } from '../api/auth/principal.js';
+import { type Readmit, RevocationWatch } from '../api/auth/revocation-watch.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../api/call-log.js';
 import { type HttpFace, httpFace } from '../api/http/http-handler.js';
 import { createMetrics, type Metrics } from '../api/http/metrics.js';
@@ -118,7 +119,13 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
   ]);
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
   const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
+  const readmit: Readmit = async (principal, need) => {
+    if (hasAccounts()) await owner.ask('readmit', { principal, need });
+  };
+  const revocations = new RevocationWatch(clock, readmit);
   const gate: Gate = {
+    readmit,
+    watch: (principal, need, end) => revocations.watch(principal, need, end),
     isOpen: () => !hasAccounts(),
     admit: (caller, need) => (hasAccounts() ? owner.ask<Principal>('pass', { caller, need }) : everybody),
   };

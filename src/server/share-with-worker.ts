@@ -2,7 +2,7 @@
 
 import type { Caller } from '../api/auth/credentials.js';
 import type { Gate } from '../api/auth/gate.js';
-import type { Need } from '../api/auth/principal.js';
+import type { Need, Principal } from '../api/auth/principal.js';
 import type { TokenClaims } from '../api/auth/signed-tokens.js';
 import type { Admission } from '../api/rpc/rpc-parts.js';
 import type { BlobStore, WriteResult } from '../base/blob-store.js';
@@ -111,6 +111,7 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
       ...(sharing.copies && copiesHandlers(sharing.copies)),
       ...fileHandlers(sharing.files),
       pass: ({ caller, need }: { caller: Caller; need: Need }) => sharing.gate.admit(caller, need),
+      readmit: ({ principal, need }: { principal: Principal; need: Need }) => sharing.gate.readmit(principal, need),
       sessionEnded: (id: number) => void sessions.delete(id),
     },
   };

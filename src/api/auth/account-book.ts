@@ -6,22 +6,26 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
-import { absent, prefixRange, unchanged } from '../../meta/keys.js';
-import type { KeyValue, KvStore, Txn } from '../../meta/kv.js';
+import { absent, prefixRange, present, unchanged } from '../../meta/keys.js';
+import type { KeyValue, Operation as KvOperation, KvStore, Txn } from '../../meta/kv.js';
 import {
   type AccountRecord,
   accountKey,
   accountPrefix,
   accountRecord,
+  childKey,
+  credentialKey,
   decodeRecord,
   encodeRecord,
   isAccountName,
+  isSavedLogin,
   keyRest,
   loginKey,
   type TokenRecord,
   tokenKey,
   tokenRecord,
 } from './account-records.js';
+import { endDescendants } from './end-descendants.js';
 import type { Operation, Role } from './principal.js';
 
 export interface Account extends Omit<AccountRecord, 'version'> {
@@ -34,7 +38,7 @@ export interface LastingToken extends Omit<TokenRecord, 'version'> {
   readonly id: string;
 }
 
-export interface NewToken {
+export interface NewToken extends Pick<TokenRecord, 'isLimited' | 'parent' | 'passwordAt'> {
   readonly label: string;
   readonly operations: readonly Operation[];
   /** In milliseconds of Unix time; undefined: it lasts until it is revoked. */
@@ -114,8 +118,8 @@ export class AccountBook {
   }
 
   /**
-   * Removes an account with all its logins and tokens. `not_found` when there is none; `failed_precondition` for the last
-   * admin, unless it is the only account and `evenTheLast` is set.
+   * Removes an account with its logins, its tokens and their descendants. `not_found` when there is none; `failed_precondition` for
+   * the last admin, unless it is the only account and `evenTheLast` is set.
    */
   async remove(name: string, { evenTheLast = false } = {}): Promise<void> {
     await this.#untilDone(async () => {
@@ -134,6 +138,7 @@ export class AccountBook {
       });
       return succeeded;
     });
+    await endDescendants(this.#parts, name);
   }
 
   /**
@@ -157,7 +162,7 @@ export class AccountBook {
     return this.#required(name);
   }
 
-  /** Ends all logins; tokens stay. `not_found` when there is no such account. */
+  /** Ends all logins, saved ones included, and their descendants; other tokens stay. `not_found` when there is no such account. */
   async setPassword(name: string, passwordHash: string): Promise<void> {
     await this.#untilDone(async () => {
       const { item } = await this.#required(name);
@@ -171,10 +176,17 @@ export class AccountBook {
       });
       return succeeded;
     });
+    for (const token of (await this.tokens(name)).filter(isSavedLogin)) {
+      await this.#change(name, { success: deletionOf(name, token) });
+    }
+    await endDescendants(this.#parts, name);
   }
 
-  /** Removes expired ones. `not_found` when there is no such account; `no_space` beyond `tokensPerAccountCountMax`. */
-  async createToken(name: string, { label, operations, expiresAt }: NewToken): Promise<LastingToken> {
+  /**
+   * Removes expired ones. `not_found` when there is no such account; `no_space` beyond `tokensPerAccountCountMax`; `conflict` when
+   * the parent has ended.
+   */
+  async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LastingToken> {
     if (label.length > limits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
@@ -185,18 +197,19 @@ export class AccountBook {
       throw new CairnError('no_space', `${name} has ${limits.tokensPerAccountCountMax} tokens: revoke some first`);
     }
     const id = uniqueName(this.#parts.random);
-    const record = { version: 1 as const, label, operations: [...operations], createdAt: now };
+    const record = { version: 1 as const, label, operations: [...operations], createdAt: now, ...origin };
+    const { parent } = origin;
     const whole = expiresAt === undefined ? record : { ...record, expiresAt };
     const { succeeded } = await this.#change(name, {
-      compares: [unchanged(item.key, item)],
+      compares: [unchanged(item.key, item), ...(parent ? [present(credentialKey(parent))] : [])],
       success: [
         { kind: 'put', key: tokenKey(name, id), value: encodeRecord(tokenRecord, whole) },
-        ...expired
-          .slice(0, limits.kvOperationsCountMax - 1)
-          .map((token) => ({ kind: 'delete', range: { start: tokenKey(name, token.id) } }) as const),
+        ...(parent ? [{ kind: 'put', key: childKey(parent, name, id), value: new Uint8Array() } as const] : []),
+        ...expired.slice(0, limits.kvOperationsCountMax / 2 - 1).flatMap((token) => deletionOf(name, token)),
       ],
     });
-    if (!succeeded) throw new CairnError('conflict', `the account ${name} was changed meanwhile`);
+    if (!succeeded)
+      throw new CairnError('conflict', `the account ${name} or the caller's credentials were changed meanwhile`);
     return { ...whole, id };
   }
 
@@ -212,15 +225,13 @@ export class AccountBook {
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
-  /** `not_found` when there is none. */
+  /** Ends a token and its descendants. `not_found` when there is none. */
   async revokeToken(name: string, id: string): Promise<void> {
-    const { results } = await this.#change(name, {
-      success: [{ kind: 'delete', range: { start: tokenKey(name, id) } }],
-    });
-    const [result] = results;
-    if (result?.kind !== 'delete' || result.deleted === 0) {
-      throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
-    }
+    const token = await this.token(name, id);
+    if (token !== undefined) await this.#change(name, { success: deletionOf(name, token) });
+    // Also without a record: an earlier revocation may have been interrupted.
+    await endDescendants(this.#parts, { name, kind: 'token', id });
+    if (token === undefined) throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
   }
 
   async #change(name: string, txn: Txn) {
@@ -255,6 +266,12 @@ export class AccountBook {
 
 function toAccount(item: KeyValue): Account {
   return { ...decodeRecord(accountRecord, item.value), name: keyRest(item.key, accountPrefix), item };
+}
+
+/** Deletes a token's record, and the link from its parent. */
+function deletionOf(name: string, { id, parent }: LastingToken): KvOperation[] {
+  const keys = [tokenKey(name, id), ...(parent ? [childKey(parent, name, id)] : [])];
+  return keys.map((start) => ({ kind: 'delete', range: { start } }));
 }
 
 function refuseNoRole(roles: readonly Role[]): void {

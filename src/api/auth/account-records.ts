@@ -4,12 +4,13 @@
 //   auth/account/NAME           an account
 //   auth/login/NAME/ID          a login: the family of tokens that began when a password was given
 //   auth/token/NAME/ID          a lasting token
+//   auth/child/NAME/KIND/ID/NAME2/ID2   the token ID2 of NAME2 ends with this login or token of NAME
 
 import { type Static, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
 import { CairnError } from '../../base/errors.js';
 import { textKey } from '../../meta/keys.js';
-import { type Operation, operations, type Role, roles } from './principal.js';
+import { type Operation, operations, type Role, roles, type Session } from './principal.js';
 
 const recordVersion = Type.Literal(1);
 const milliseconds = Type.Integer({ minimum: 0 });
@@ -38,6 +39,18 @@ export const tokenRecord = Type.Object({
   createdAt: milliseconds,
   /** Absent: it lasts until it is revoked. */
   expiresAt: Type.Optional(milliseconds),
+  /** Its creator chose the operations, or was limited itself. */
+  isLimited: Type.Optional(Type.Literal(true)),
+  /** The login or token that it ends with. Absent: it is independent. */
+  parent: Type.Optional(
+    Type.Object({
+      name: Type.String(),
+      kind: Type.Union([Type.Literal('login'), Type.Literal('token')]),
+      id: Type.String(),
+    }),
+  ),
+  /** Only of a saved login: when the password was given for it. */
+  passwordAt: Type.Optional(milliseconds),
 });
 
 export const keyRecord = Type.Object({
@@ -70,6 +83,48 @@ export function tokenKey(name: string, id = ''): Uint8Array {
   return textKey(`auth/token/${name}/${id}`);
 }
 
+/** A login or a token, with its account. */
+export interface Credential extends Session {
+  readonly name: string;
+}
+
+export function credentialKey({ name, kind, id }: Credential): Uint8Array {
+  return kind === 'login' ? loginKey(name, id) : tokenKey(name, id);
+}
+
+/** The login or token whose record has this key; undefined for other keys. */
+export function credentialOfKey(key: Uint8Array): Credential | undefined {
+  const [, kind, name = '', id = ''] = Buffer.from(key).toString().split('/');
+  return kind === 'login' || kind === 'token' ? { name, kind, id } : undefined;
+}
+
+/** The prefix of the links from one login or token, from all of one account, or from all there are. */
+export function childrenPrefix(of?: Credential | string): Uint8Array {
+  if (of === undefined) return textKey('auth/child/');
+  return textKey(typeof of === 'string' ? `auth/child/${of}/` : `auth/child/${of.name}/${of.kind}/${of.id}/`);
+}
+
+export function childKey(parent: Credential, name: string, id: string): Uint8Array {
+  return Buffer.concat([childrenPrefix(parent), textKey(`${name}/${id}`)]);
+}
+
+/** The inverse of `childKey`. */
+export function linkOfKey(key: Uint8Array): { readonly parent: Credential; readonly child: Credential } {
+  const [name = '', kind, id = '', childName = '', childId = ''] = keyRest(key, childrenPrefix()).split('/');
+  return {
+    parent: { name, kind: kind === 'login' ? kind : 'token', id },
+    child: { name: childName, kind: 'token', id: childId },
+  };
+}
+
+/**
+ * Whether a token stands for a login. `cairn login` and the web UI of every release save a token as their login, and its label is
+ * all that says so.
+ */
+export function isSavedLogin({ label, parent }: Pick<TokenRecord, 'label' | 'parent'>): boolean {
+  return parent === undefined && (label === 'browser' || label.startsWith('login on '));
+}
+
 /** What follows a prefix that the key is known to have. */
 export function keyRest(key: Uint8Array, prefix: Uint8Array): string {
   return Buffer.from(key.subarray(prefix.length)).toString();
@@ -77,7 +132,7 @@ export function keyRest(key: Uint8Array, prefix: Uint8Array): string {
 
 /** The account that a key under `accountsPrefix` of the metadata belongs to; undefined for `auth/key`. */
 export function accountOfKey(key: Uint8Array): string | undefined {
-  return /^auth\/(?:account|login|token)\/([^/]+)/.exec(Buffer.from(key).toString())?.[1];
+  return /^auth\/(?:account|login|token|child)\/([^/]+)/.exec(Buffer.from(key).toString())?.[1];
 }
 
 export function encodeRecord<S extends Schema>(_schema: S, record: Static<S>): Uint8Array {

@@ -9,8 +9,9 @@ import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Logger } from '../logger.js';
 import { AccountBook } from './account-book.js';
-import { accountOfKey, accountPrefix } from './account-records.js';
+import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
 import { Authenticator } from './authenticator.js';
+import { endDescendants } from './end-descendants.js';
 import { FailedLogins } from './failed-logins.js';
 import { createGate, type Gate } from './gate.js';
 import { LoginBook } from './login-book.js';
@@ -84,6 +85,13 @@ export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
     authenticator.forgetAll();
     parts.onKeysRead?.();
   };
+  // Covers the ends that no caller follows up: a crash, a server of an older release, a login that ends by itself.
+  let sweeping = Promise.resolve();
+  const sweep = (of?: Credential) => {
+    sweeping = sweeping
+      .then(() => (stopping.signal.aborted ? undefined : endDescendants({ kv, onChange }, of)))
+      .catch((err: unknown) => logger.warn({ err }, 'tokens whose parent has ended could not be revoked'));
+  };
   const stopping = new AbortController();
   const following = follow(kv, clock, logger, stopping.signal, {
     async beginning(found) {
@@ -91,7 +99,9 @@ export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
       isFollowing = true;
       await rereadKeys();
       authenticator.setFollowing(true);
+      sweep();
     },
+    ended: sweep,
     keyChanged: rereadKeys,
     changed(name) {
       note(true);
@@ -104,7 +114,7 @@ export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
     },
   });
   return {
-    gate: createGate({ authenticator, isClosed: () => exist }),
+    gate: createGate({ authenticator, clock, isClosed: () => exist }),
     book,
     logins,
     hasher,
@@ -124,6 +134,7 @@ export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
     async close() {
       stopping.abort();
       await following;
+      await sweeping;
     },
   };
 }
@@ -133,6 +144,8 @@ interface Follower {
   beginning(found: boolean): Promise<void>;
   keyChanged(): Promise<void>;
   changed(name: string): void;
+  /** The record of a login or a token was deleted. */
+  ended(credential: Credential): void;
   lost(): void;
 }
 
@@ -154,6 +167,8 @@ async function follow(
           const name = accountOfKey(event.kind === 'put' ? event.item.key : event.key);
           if (name !== undefined) follower.changed(name);
           else await follower.keyChanged();
+          const ended = event.kind === 'put' ? undefined : credentialOfKey(event.key);
+          if (ended !== undefined) follower.ended(ended);
         }
       }
     } catch (error) {

@@ -2,16 +2,16 @@
 // password takes a good part of a second, and a token a read of the metadata. They are forgotten at once when anything about
 // the account changes. While changes cannot be followed, nothing is remembered.
 
-import { createHmac } from 'node:crypto';
+import { createHash, createHmac } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import type { Account, AccountBook } from './account-book.js';
+import type { Account, AccountBook, LastingToken } from './account-book.js';
 import { type Caller, parseAuthorization } from './credentials.js';
 import type { LoginBook } from './login-book.js';
 import type { CheckPassword } from './password-check.js';
-import { type Operation, operationsOf, type Principal, type Session } from './principal.js';
+import { operationsOf, type Principal, type Session } from './principal.js';
 import type { SignedTokens } from './signed-tokens.js';
 
 export interface AuthenticatorParts {
@@ -109,29 +109,53 @@ export class Authenticator {
     const credentials = parseAuthorization(authorization);
     if (credentials.scheme === 'bearer') return this.#lookUpToken(credentials.token, soon);
     const account = await this.#parts.checkPassword(credentials.name, credentials.password, address);
-    return { principal: principalOf(account, undefined), until: soon };
+    return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
   }
 
   async #lookUpToken(text: string, soon: number): Promise<Known> {
-    const { book, logins, signed, clock } = this.#parts;
-    const { kind, name, id, expiresAt } = await signed.verify(text, ['access', 'token']);
-    const isLogin = kind === 'access';
+    const { kind, name, id, expiresAt } = await this.#parts.signed.verify(text, ['access', 'token']);
+    const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
+    const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
+    if (ends <= this.#parts.clock.now()) throw ended();
+    return { principal, until: Math.min(soon, ends) };
+  }
+
+  async #lookUpSession(name: string, session: Session): Promise<Known> {
+    const { book, logins, clock } = this.#parts;
     const [account, login, token] = await Promise.all([
       book.get(name),
-      isLogin ? logins.get(name, id) : undefined,
-      isLogin ? undefined : book.token(name, id),
+      session.kind === 'login' ? logins.get(name, session.id) : undefined,
+      session.kind === 'token' ? book.token(name, session.id) : undefined,
     ]);
     const record = login ?? token;
-    const ends = Math.min(
-      record?.expiresAt ?? Number.POSITIVE_INFINITY,
-      (expiresAt ?? Number.POSITIVE_INFINITY) * 1000,
-    );
-    if (account === undefined || record === undefined || ends <= clock.now()) {
-      throw new CairnError('unauthenticated', 'the token was revoked or has expired');
-    }
-    const session = { kind: isLogin ? ('login' as const) : ('token' as const), id };
-    return { principal: principalOf(account, session, token?.operations), until: Math.min(soon, ends) };
+    const until = record?.expiresAt ?? Number.POSITIVE_INFINITY;
+    if (account === undefined || record === undefined || until <= clock.now()) throw ended();
+    return { principal: principalOf(account, session, token), until };
   }
+
+  /**
+   * A principal that was admitted earlier, with the rights it has now. `unauthenticated` when its account, password, login or token is
+   * gone. The expiry of an access token does not count: its login goes on.
+   */
+  async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
+    if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
+    const account = await this.#parts.book.get(name);
+    const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
+    if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);
+    throw new CairnError('unauthenticated', 'the account was removed, or has another password');
+  }
+}
+
+function ended(): CairnError {
+  return new CairnError('unauthenticated', 'the token was revoked or has expired');
+}
+
+function creationStamp({ createdAt }: Account): string {
+  return `${createdAt}`;
+}
+
+function passwordStamp({ passwordHash = '' }: Account): string {
+  return createHash('sha256').update(passwordHash).digest('base64');
 }
 
 /** The text that is hashed. Its first letter keeps the kinds of credentials apart. */
@@ -140,7 +164,11 @@ function presentedBy({ authorization, certificateName }: Caller): string | undef
   return certificateName === undefined ? undefined : `c${certificateName}`;
 }
 
-function principalOf({ name, roles }: Account, session: Session | undefined, scope?: readonly Operation[]): Principal {
-  const granted = operationsOf(roles).filter((operation) => scope === undefined || scope.includes(operation));
-  return { name, roles, operations: new Set(granted), session };
+function principalOf(account: Account, session: Session | undefined, token?: LastingToken): Principal {
+  const { name, roles } = account;
+  const all = operationsOf(roles);
+  const granted = all.filter((operation) => token === undefined || token.operations.includes(operation));
+  // Records of 0.2.0 lack `isLimited`. A token that may manage accounts could give itself any right, so it is never limited.
+  const isLimited = (token?.isLimited ?? granted.length < all.length) && !granted.includes('admin');
+  return { name, roles, operations: new Set(granted), session, isLimited, accountStamp: creationStamp(account) };
 }

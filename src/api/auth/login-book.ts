@@ -10,6 +10,7 @@ import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Txn } from '../../meta/kv.js';
 import type { Account } from './account-book.js';
 import { decodeRecord, encodeRecord, keyRest, type LoginRecord, loginKey, loginRecord } from './account-records.js';
+import { endDescendants } from './end-descendants.js';
 
 export interface Login extends Omit<LoginRecord, 'version'> {
   readonly id: string;
@@ -81,11 +82,12 @@ export class LoginBook {
     throw new CairnError('unauthenticated', 'the refresh token was used before: the login has ended');
   }
 
-  /** Answers whether there was a login to end. */
+  /** Ends a login and its descendants. Returns whether there was a login to end. */
   async end(name: string, id: string): Promise<boolean> {
     const { results } = await this.#change(name, {
       success: [{ kind: 'delete', range: { start: loginKey(name, id) } }],
     });
+    await endDescendants(this.#parts, { name, kind: 'login', id });
     const [result] = results;
     return result?.kind === 'delete' && result.deleted > 0;
   }

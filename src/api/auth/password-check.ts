@@ -18,7 +18,7 @@ export type CheckPassword = (name: string, password: string, address: string) =>
 /** Answers the account; `unauthenticated` when the password is not the account's, `overloaded` after too many failures. */
 export function passwordCheck({ book, hasher, failures }: PasswordCheckParts): CheckPassword {
   return async (name, password, address) => {
-    const attempt = failures.attempt(name, address);
+    const report = await failures.attempt(name, address);
     const sane = password.length <= limits.passwordCharactersMax;
     let account: Account | undefined;
     let good: boolean;
@@ -26,11 +26,14 @@ export function passwordCheck({ book, hasher, failures }: PasswordCheckParts): C
       account = await book.get(name);
       good = await hasher.verify(sane ? password : '', account?.passwordHash);
     } catch (error) {
-      attempt.undecided();
+      report('undecided');
       throw error;
     }
-    if (!good || !sane || account === undefined) throw new CairnError('unauthenticated', 'wrong name or password');
-    attempt.succeeded();
+    if (!good || !sane || account === undefined) {
+      report('failed');
+      throw new CairnError('unauthenticated', 'wrong name or password');
+    }
+    report('succeeded');
     return account;
   };
 }

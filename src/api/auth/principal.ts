@@ -36,6 +36,13 @@ export interface Principal {
   readonly operations: ReadonlySet<Operation>;
   /** Undefined for a caller that presented a password or a certificate. */
   readonly session: Session | undefined;
+  /** The caller presented a token that was restricted to some operations, and `admin` is not among them. */
+  readonly isLimited?: boolean;
+  /**
+   * Tells the account from a later one of the same name and, if the caller presented the password, from the account after a change
+   * of password. Undefined for callers without an account.
+   */
+  readonly accountStamp?: string;
 }
 
 /** Every caller of a server without accounts. It may do everything. */

@@ -51,7 +51,8 @@ export class SignIn {
       throw new CairnError('failed_precondition', 'this server makes no accounts for strangers');
     }
     refuseWeak(password);
-    accounts.failures.attempt(name, address);
+    const report = await accounts.failures.attempt(name, address);
+    report('failed');
     const passwordHash = await accounts.hasher.hash(password);
     const account = await accounts.book.add({ name, roles: [registrationRole], passwordHash, email });
     return { account, ...(await this.#begin(account)) };

@@ -6,6 +6,8 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { challenge } from '../auth/challenge.js';
+import type { Gate } from '../auth/gate.js';
+import type { Need, Principal } from '../auth/principal.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../error-map.js';
 import { lingerOver } from '../flow/linger.js';
 import type { NodeRequest, NodeResponse } from '../port/request-listener.js';
@@ -37,6 +39,8 @@ export class Exchange {
   #query: URLSearchParams | undefined;
   #cancelTimeout: (() => void) | undefined;
   #abort: AbortController | undefined;
+  #stopWatching: (() => void) | undefined;
+  #isClosed = false;
   #clientLeft = false;
   readonly #whenClosed: Promise<void>;
 
@@ -49,7 +53,9 @@ export class Exchange {
     this.#setTarget(request.url ?? '');
     this.#whenClosed = new Promise((resolve) => {
       response.once('close', () => {
+        this.#isClosed = true;
         this.#cancelTimeout?.();
+        this.#stopWatching?.();
         if (!response.writableFinished) {
           this.#fail('canceled');
           this.#clientLeft = true;
@@ -61,6 +67,16 @@ export class Exchange {
     // Writing fails after the client has left, which `close` tells already.
     response.on('error', () => {});
     response.once('finish', () => lingerOver(request, response.statusCode, memory.clock));
+  }
+
+  /** Records the caller that the gate has admitted. The exchange is broken off if the caller loses the right. */
+  admitted(gate: Pick<Gate, 'watch'>, principal: Principal, need: Need): void {
+    this.account = principal.name;
+    if (this.#isClosed) return;
+    this.#stopWatching = gate.watch(principal, need, () => {
+      this.#fail('unauthenticated');
+      this.breakOff();
+    });
   }
 
   /** From now on this is a GET of what its body has named. */

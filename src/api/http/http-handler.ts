@@ -83,7 +83,7 @@ export function httpFace(parts: HttpParts): HttpFace {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
           const admitted = parts.gate.admit({ authorization, address, certificateName }, need);
-          exchange.account = (admitted instanceof Promise ? await admitted : admitted).name;
+          exchange.admitted(parts.gate, admitted instanceof Promise ? await admitted : admitted, need);
           return handle(exchange);
         },
       });

@@ -31,7 +31,7 @@ export function saveRoute({ gate, find }: SaveRouteParts): Route {
           const { need, handle } = find(exchange.path);
           const { address, certificateName } = connectionOfRequest(exchange.request);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
-          exchange.account = (await gate.admit(caller, need)).name;
+          exchange.admitted(gate, await gate.admit(caller, need), need);
           const { headers, ...answer } = await handle(exchange);
           return { ...answer, headers: { ...headers, 'content-disposition': dispositionOf({ name }) } };
         },

@@ -76,7 +76,12 @@ export function accountService(parts: AccountServiceParts): ServiceImpl<typeof A
     createToken: (request, context) => createToken(parts, request, callerOf(context)),
     listTokens: (request, context) => listTokens(parts, request, callerOf(context)),
     async revokeToken({ username, id }, context) {
-      await book.revokeToken(ownerOf(callerOf(context), username), id);
+      const caller = callerOf(context);
+      const name = ownerOf(caller, username);
+      if (!mayManage(caller, id)) {
+        throw new CairnError('permission_denied', 'a token that is limited to some operations can revoke only itself');
+      }
+      await book.revokeToken(name, id);
       return {};
     },
     async rotateSigningKey({ overlapSeconds }) {
@@ -96,6 +101,10 @@ function ownerOf(caller: Principal, username: string): string {
   if (name === '') throw new CairnError('invalid_argument', 'the call is made by nobody, and names no account');
   if (name !== caller.name) authorize(caller, 'admin');
   return name;
+}
+
+function mayManage({ isLimited, session }: Principal, tokenId: string): boolean {
+  return !isLimited || tokenId === session?.id;
 }
 
 function signedIn({ account, accessToken, refreshToken, expiresIn }: Awaited<ReturnType<SignIn['login']>>) {
@@ -131,8 +140,12 @@ async function setPassword(
   const caller = values.get(principalKey);
   const name = ownerOf(caller, username);
   refuseWeak(password);
-  // A stolen token must not be enough to take over the account.
-  if (!caller.operations.has('admin')) await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);
+  // A stolen token must not be enough to take over its account, even that of an admin.
+  const isOwnByToken = name === caller.name && caller.session !== undefined;
+  if (isOwnByToken || !caller.operations.has('admin')) {
+    if (oldPassword === '') throw new CairnError('unauthenticated', 'the old password is required to set a new one');
+    await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);
+  }
   await accounts.book.setPassword(name, await accounts.hasher.hash(password));
 }
 
@@ -151,7 +164,7 @@ async function listTokens({ accounts: { book } }: AccountServiceParts, request: 
   const list = `${AccountService.typeName}/ListTokens/${name}`;
   const after = request.pageToken === '' ? '' : Buffer.from(decodePageToken(list, request.pageToken)).toString();
   const limit = shortPageCount(request.pageSize);
-  const all = await book.tokens(name);
+  const all = (await book.tokens(name)).filter(({ id }) => mayManage(caller, id));
   const rest = all.filter(({ id }) => id > after);
   const page = rest.slice(0, limit);
   const last = page.at(-1);

@@ -11,6 +11,8 @@ import {
 } from '@connectrpc/connect-node';
 import { limits } from '../../base/limits.js';
 import { challenge } from '../auth/challenge.js';
+import { needOfMethod } from '../auth/method-needs.js';
+import type { Principal } from '../auth/principal.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../port/request-listener.js';
 import { refusalOf } from './call-ending.js';
@@ -114,6 +116,7 @@ async function answer(
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
     values.set(principalKey, principal);
+    if (!isWhole && !received.signal.aborted) endWhenRevoked(parts, call, principal, response);
     if (request.headers.expect !== undefined) response.writeContinue();
   } catch (error) {
     call.refusal = refusalOf(parts, call, error, received.signal);
@@ -150,6 +153,12 @@ async function answer(
     response.writeHead(500);
     response.end();
   }
+}
+
+/** Breaks a streaming call off when its caller loses the right to it. */
+function endWhenRevoked({ accounts }: RpcParts, call: CallState, principal: Principal, response: NodeResponse): void {
+  const stop = accounts?.accounts.gate.watch(principal, needOfMethod(call.method), () => response.destroy());
+  if (stop !== undefined) response.once('close', stop);
 }
 
 /** Connect takes ours for requests and responses of HTTP/1.1, of which they have all that it uses. */

@@ -22,7 +22,7 @@ export function lmofFace(parts: LmofFaceParts): (socket: Socket) => LmofConnecti
   const { clock, budget, logger, nextCallId, onCall } = parts;
   return (socket) => {
     const connection = connectionOf(socket);
-    const session = lmofSession(parts, connection);
+    const session = lmofSession(parts, connection, socket);
     return new LmofConnection(socket, {
       clock,
       budget,

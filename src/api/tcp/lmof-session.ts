@@ -1,6 +1,7 @@
 // Performs what one peer asks for over LMOF, with the file service and the cluster. A session remembers the credentials that
-// its peer has presented.
+// its peer has presented, and its connection is closed when they are revoked.
 
+import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
 import { formatTime } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -32,16 +33,21 @@ const needs: Readonly<Record<Action, Need>> = {
   AUTH: 'public',
 };
 
-export function lmofSession(parts: LmofSessionParts, connection: Connection): LmofSession {
+export function lmofSession(parts: LmofSessionParts, connection: Connection, socket: Duplex): LmofSession {
   const { files, cluster, gate, clock } = parts;
   /** The credentials of the last successful AUTH, written as the `Authorization` header of HTTP. */
   let authorization: string | undefined;
   let account = '';
+  let stopWatching = () => {};
   const admit = async (need: Need, presented = authorization) => {
     const principal = await gate.admit({ ...connection, authorization: presented }, need);
-    if (need !== 'public') account = principal.name;
+    if (need === 'public') return principal;
+    account = principal.name;
+    stopWatching();
+    if (!socket.destroyed) stopWatching = gate.watch(principal, 'account', () => socket.destroy());
     return principal;
   };
+  socket.once('close', () => stopWatching());
 
   const actions: { [A in Action]: (request: Requests[A], signal: AbortSignal) => Promise<Answers[A]> } = {
     async UPLOAD({ file_name, file_size, isSizeExact, content_type, if_exists, content }, signal) {

@@ -33,6 +33,8 @@ export const accountsLimits = {
   failedLoginByAddressMilliseconds: 10_000,
   /** Names, and addresses, whose failed logins are remembered. */
   failedLoginsRememberedCountMax: 16_384,
+  /** Logins that wait until earlier ones of their name or address have been checked. */
+  loginsWaitingCountMax: 1024,
   accountsCountMax: 10_000,
   emailCharactersMax: 254,
   /** Valid logins of one account; one more ends the oldest. */
@@ -45,6 +47,14 @@ export const accountsLimits = {
   /** Life of an access token, and of a refresh token that nobody uses. */
   accessTokenSeconds: 900,
   refreshTokenSeconds: 30 * 24 * 3600,
+  /** Time after its password was given in which a login creates tokens that outlive it. */
+  freshLoginSeconds: 3600,
+  /**
+   * Time between checks of the credentials of calls in flight, and checks in a row that may stay without a result before a call is
+   * ended. Together less than a minute.
+   */
+  credentialsRecheckMilliseconds: 10_000,
+  credentialsRechecksMissedCountMax: 4,
   /** Longest life of a lasting token, unless it never expires: a hundred years. */
   lastingTokenSecondsMax: 100 * 365 * 24 * 3600,
   /** Attempts at a change of accounts that conflicts with other changes. */

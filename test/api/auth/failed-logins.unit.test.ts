@@ -1,5 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { FailedLogins } from '../../../src/api/auth/failed-logins.js';
+import { type CheckOutcome, FailedLogins } from '../../../src/api/auth/failed-logins.js';
 import { limits } from '../../../src/base/limits.js';
 import { HeldClock } from '../../support/accounts.js';
 
@@ -8,97 +9,104 @@ const { failedLoginsByNameCountMax: byName, failedLoginsByAddressCountMax: byAdd
 function setUp() {
   const clock = new HeldClock();
   const failures = new FailedLogins(clock);
-  const attempt = (name: string, address: string) => {
-    try {
-      return failures.attempt(name, address);
-    } catch (error) {
-      return (error as { code: string }).code;
-    }
-  };
-  return { clock, attempt };
+  const attempt = (name: string, address: string, outcome: CheckOutcome = 'failed') =>
+    failures.attempt(name, address).then(
+      (report) => report(outcome),
+      (error: { code: string }) => error.code,
+    );
+  return { clock, attempt, failures };
 }
 
 const overloaded = 'overloaded';
 
 describe('FailedLogins', () => {
-  it('closes a name to everybody after so many failures, and opens it again with time', () => {
+  it('closes a name to everybody after so many failures, and opens it again with time', async () => {
     const { clock, attempt } = setUp();
-    for (let i = 0; i < byName; i++) expect(attempt('ann', `10.0.${i}.1`)).not.toBe(overloaded);
-    expect(attempt('ann', '10.1.0.1')).toBe(overloaded);
-    expect(attempt('bob', '10.1.0.1')).not.toBe(overloaded);
+    for (let i = 0; i < byName; i++) expect(await attempt('ann', `10.0.${i}.1`)).not.toBe(overloaded);
+    expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
+    expect(await attempt('bob', '10.1.0.1')).not.toBe(overloaded);
     clock.pass(limits.failedLoginByNameMilliseconds - 1);
-    expect(attempt('ann', '10.1.0.1')).toBe(overloaded);
+    expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
     clock.pass(1);
-    expect(attempt('ann', '10.1.0.1')).not.toBe(overloaded);
-    expect(attempt('ann', '10.1.0.1')).toBe(overloaded);
+    expect(await attempt('ann', '10.1.0.1')).not.toBe(overloaded);
+    expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
     clock.pass(byName * limits.failedLoginByNameMilliseconds);
-    for (let i = 0; i < byName; i++) expect(attempt('ann', '10.2.0.1')).not.toBe(overloaded);
+    for (let i = 0; i < byName; i++) expect(await attempt('ann', '10.2.0.1')).not.toBe(overloaded);
   });
 
   it.each([
     { name: 'an IPv4 address', addresses: ['192.0.2.1', '::ffff:192.0.2.1'], other: '192.0.2.2' },
     { name: 'a /64 of IPv6', addresses: ['2001:db8::1', '2001:db8::ffff:2'], other: '2001:db8:0:1::1' },
-  ])('closes $name after so many failures', ({ addresses, other }) => {
+  ])('closes $name after so many failures', async ({ addresses, other }) => {
     const { attempt } = setUp();
-    for (let i = 0; i < byAddress; i++) expect(attempt(`u${i}`, addresses[i % 2]!)).not.toBe(overloaded);
-    expect(attempt('ann', addresses[0]!)).toBe(overloaded);
-    expect(attempt('ann', addresses[1]!)).toBe(overloaded);
-    expect(attempt('ann', other)).not.toBe(overloaded);
+    for (let i = 0; i < byAddress; i++) expect(await attempt(`u${i}`, addresses[i % 2]!)).not.toBe(overloaded);
+    expect(await attempt('ann', addresses[0]!)).toBe(overloaded);
+    expect(await attempt('ann', addresses[1]!)).toBe(overloaded);
+    expect(await attempt('ann', other)).not.toBe(overloaded);
   });
 
-  it('does not count what succeeds', () => {
+  it('does not count what succeeds', async () => {
     const { attempt } = setUp();
-    for (let i = 0; i < 10 * byAddress; i++) {
-      const made = attempt('ann', '192.0.2.1');
-      if (typeof made === 'string') throw new Error('refused');
-      made.succeeded();
-    }
+    for (let i = 0; i < 10 * byAddress; i++)
+      expect(await attempt('ann', '192.0.2.1', 'succeeded')).not.toBe(overloaded);
   });
 
-  it('keeps nobody from an account to whose address it is familiar', () => {
+  it('keeps nobody from an account to whose address it is familiar', async () => {
     const { attempt } = setUp();
-    const home = attempt('ann', '192.0.2.1');
-    if (typeof home === 'string') throw new Error('refused');
-    home.succeeded();
-    for (let i = 0; i < 2 * byName; i++) attempt('ann', `10.0.${i}.1`);
-    expect(attempt('ann', '10.1.0.1')).toBe(overloaded);
+    await attempt('ann', '192.0.2.1', 'succeeded');
+    for (let i = 0; i < 2 * byName; i++) await attempt('ann', `10.0.${i}.1`);
+    expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
     // At home there are as many tries as an address has.
-    for (let i = 0; i < byAddress; i++) expect(attempt('ann', '192.0.2.1')).not.toBe(overloaded);
-    expect(attempt('ann', '192.0.2.1')).toBe(overloaded);
-    expect(attempt('bob', '192.0.2.1')).toBe(overloaded);
+    for (let i = 0; i < byAddress; i++) expect(await attempt('ann', '192.0.2.1')).not.toBe(overloaded);
+    expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
+    expect(await attempt('bob', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('does not count what came to nothing', () => {
+  it('does not count what came to nothing', async () => {
     const { attempt } = setUp();
-    for (let i = 0; i < 10 * byAddress; i++) {
-      const made = attempt('ann', '192.0.2.1');
-      if (typeof made === 'string') throw new Error('refused');
-      made.undecided();
-    }
+    for (let i = 0; i < 10 * byAddress; i++)
+      expect(await attempt('ann', '192.0.2.1', 'undecided')).not.toBe(overloaded);
     // Nor is the address familiar with the account now.
-    for (let i = 0; i < byName; i++) attempt('ann', `10.0.${i}.1`);
-    expect(attempt('ann', '192.0.2.1')).toBe(overloaded);
+    for (let i = 0; i < byName; i++) await attempt('ann', `10.0.${i}.1`);
+    expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('counts names that no account can have as one, and keeps none of them', () => {
+  it('counts names that no account can have as one, and keeps none of them', async () => {
     const { attempt } = setUp();
     const name = (i: number) => `${'A'.repeat(limits.credentialCharactersMax)}${i}`;
-    for (let i = 0; i < byName; i++) expect(attempt(name(i), `10.0.${i}.1`)).not.toBe(overloaded);
-    expect(attempt(name(byName), '10.1.0.1')).toBe(overloaded);
-    expect(attempt('ann', '10.1.0.1')).not.toBe(overloaded);
+    for (let i = 0; i < byName; i++) expect(await attempt(name(i), `10.0.${i}.1`)).not.toBe(overloaded);
+    expect(await attempt(name(byName), '10.1.0.1')).toBe(overloaded);
+    expect(await attempt('ann', '10.1.0.1')).not.toBe(overloaded);
   });
 
-  it('counts attempts that are still under way', () => {
-    const { attempt } = setUp();
-    const made = Array.from({ length: 10 * byName }, (_, i) => attempt('ann', `10.0.${i}.1`));
-    expect(made.filter((each) => each !== overloaded)).toHaveLength(byName);
+  it.each([
+    { outcome: 'failed', checkedCount: byName },
+    { outcome: 'succeeded', checkedCount: 10 * byName },
+  ] as const)(
+    'checks $checkedCount of many concurrent logins that have $outcome',
+    async ({ outcome, checkedCount }) => {
+      const { failures } = setUp();
+      const logins = Array.from({ length: 10 * byName }, async (_, i) => {
+        const report = await failures.attempt('ann', `10.0.${i % 3}.1`);
+        await setImmediate();
+        report(outcome);
+      });
+      const results = await Promise.allSettled(logins);
+      expect(results.filter(({ status }) => status === 'fulfilled')).toHaveLength(checkedCount);
+    },
+  );
+
+  it('refuses logins beyond those that may wait', async () => {
+    const { failures, attempt } = setUp();
+    for (let i = 0; i < byName + limits.loginsWaitingCountMax; i++) void failures.attempt('ann', '192.0.2.1');
+    expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('remembers a bounded number, and the latest', () => {
+  it('remembers a bounded number, and the latest', async () => {
     const { attempt } = setUp();
-    for (let i = 0; i < limits.failedLoginsRememberedCountMax; i++) attempt(`u${i}`, `10.${i >> 8}.${i & 255}.1`);
-    for (let i = 0; i < byName; i++) attempt('ann', `11.0.${i}.1`);
-    for (let i = 0; i < 1000; i++) attempt(`v${i}`, `12.${i >> 8}.${i & 255}.1`);
-    expect(attempt('ann', '13.0.0.1')).toBe(overloaded);
+    for (let i = 0; i < limits.failedLoginsRememberedCountMax; i++) await attempt(`u${i}`, `10.${i >> 8}.${i & 255}.1`);
+    for (let i = 0; i < byName; i++) await attempt('ann', `11.0.${i}.1`);
+    for (let i = 0; i < 1000; i++) await attempt(`v${i}`, `12.${i >> 8}.${i & 255}.1`);
+    expect(await attempt('ann', '13.0.0.1')).toBe(overloaded);
   });
 });

@@ -186,6 +186,7 @@ describe('version 2', () => {
 it('asks for credentials once, and holds calls to them', () =>
   withFiles(async ({ files }) => {
     const gate: Gate = {
+      ...openGate,
       isOpen: () => false,
       admit({ authorization }, need) {
         if (need === 'public') return everybody;

@@ -476,7 +476,7 @@ export type SetPasswordRequest = Message<"cairn.v1.SetPasswordRequest"> & {
   password: string;
 
   /**
-   * Needed unless the caller is an admin.
+   * Needed unless the caller is an admin who names another account, or presents a password or a certificate.
    *
    * @generated from field: string old_password = 3;
    */
@@ -937,7 +937,8 @@ export const AccountService: GenService<{
     output: typeof SetPasswordResponseSchema;
   },
   /**
-   * Makes a token that lasts. One's own, for no more than one may do oneself; admins everybody's.
+   * Makes a token that lasts. One's own, for no more than one may do oneself; admins everybody's. Unless the caller gave
+   * the password within the last hour, the token ends with the caller's login or token.
    *
    * @generated from rpc cairn.v1.AccountService.CreateToken
    */
@@ -947,7 +948,7 @@ export const AccountService: GenService<{
     output: typeof CreateTokenResponseSchema;
   },
   /**
-   * Lists tokens of one account, without what makes them work. One's own; admins everybody's.
+   * Lists tokens of one account, without what makes them work. One's own; admins everybody's. A limited token sees itself.
    *
    * @generated from rpc cairn.v1.AccountService.ListTokens
    */
@@ -957,7 +958,7 @@ export const AccountService: GenService<{
     output: typeof ListTokensResponseSchema;
   },
   /**
-   * Makes a token worthless, at once. One's own; admins everybody's.
+   * Ends a token and its descendants, at once. One's own; admins everybody's. A limited token may revoke only itself.
    *
    * @generated from rpc cairn.v1.AccountService.RevokeToken
    */

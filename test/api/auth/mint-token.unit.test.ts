@@ -1,0 +1,201 @@
+// What a token may do to other tokens, and which tokens end with the login or token that created them.
+
+import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
+import { needOfMethod } from '../../../src/api/auth/method-needs.js';
+import { accountService } from '../../../src/api/rpc/account-service.js';
+import { callerKey, principalKey } from '../../../src/api/rpc/call-state.js';
+import { errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';
+import { prefixRange } from '../../../src/meta/keys.js';
+import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+
+let test: TestAccounts;
+beforeEach(async () => {
+  test = await testAccounts();
+  await test.add('root', 'admin');
+  await test.add('ann', 'writer');
+  await test.add('rob', 'reader');
+});
+afterEach(() => test.accounts.close());
+
+const callerWith = (authorization: string) => ({ authorization, address: '192.0.2.1', certificateName: undefined });
+
+/** A client of the service in this process. Its errors carry the code of the `CairnError` as their message. */
+function as(authorization: string) {
+  const caller = callerWith(authorization);
+  const transport = createRouterTransport((router) => router.service(AccountService, accountService(test)), {
+    router: {
+      interceptors: [
+        (next) => async (request) => {
+          try {
+            const need = needOfMethod(`${AccountService.typeName}/${request.method.name}`);
+            request.contextValues
+              .set(callerKey, caller)
+              .set(principalKey, await test.accounts.gate.admit(caller, need));
+            return await next(request);
+          } catch (error) {
+            throw new ConnectError(errorCode(error), Code.Unknown);
+          }
+        },
+      ],
+    },
+  });
+  return createClient(AccountService, transport);
+}
+
+const outcomeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'ok',
+    (error: ConnectError) => error.rawMessage,
+  );
+const isValid = async ({ bearer }: { bearer: string }) => (await outcomeOf(as(bearer).getUser({}))) === 'ok';
+
+async function create(by: string, wish: Parameters<ReturnType<typeof as>['createToken']>[0] = {}) {
+  const { accessToken, token } = await as(by).createToken(wish);
+  return { bearer: `Bearer ${accessToken}`, id: token!.id, expiresAt: token!.expiresAtMs };
+}
+
+describe.each([
+  { account: 'ann', kind: 'with fewer rights than its account' },
+  { account: 'rob', kind: 'that was restricted to all that its account may do' },
+])('a token $kind', ({ account }) => {
+  it('manages no token but itself', async () => {
+    const main = await create(basic(account));
+    const limited = await create(basic(account), { operations: [Operation.READ] });
+    const client = as(limited.bearer);
+    const child = await create(limited.bearer);
+    expect(await outcomeOf(as(child.bearer).revokeToken({ id: main.id }))).toBe('permission_denied');
+    expect(await outcomeOf(client.revokeToken({ id: main.id }))).toBe('permission_denied');
+    expect(await client.listTokens({})).toMatchObject({ tokens: [{ id: limited.id }], totalCount: 1n });
+    await client.revokeToken({ id: limited.id });
+    expect([await isValid(main), await isValid(limited), await isValid(child)]).toEqual([true, false, false]);
+  });
+});
+
+it('reads the token records of 0.2.0, and limits one by its operations', async () => {
+  const stored = async (id: string, operations: string[]) => {
+    const value = Buffer.from(JSON.stringify({ version: 1, label: '', operations, createdAt: 1 }));
+    await test.kv.txn({ success: [{ kind: 'put', key: tokenKey('ann', id), value }] });
+    return as(
+      `Bearer ${await test.accounts.signed.sign({ kind: 'token', name: 'ann', id, turn: 0, expiresAt: undefined })}`,
+    );
+  };
+  const [limited, full] = [await stored('a', ['read']), await stored('b', ['read', 'write', 'delete'])];
+  expect(await outcomeOf(limited.revokeToken({ id: 'b' }))).toBe('permission_denied');
+  expect(await outcomeOf(full.revokeToken({ id: 'a' }))).toBe('ok');
+});
+
+describe('the descendants of a token', () => {
+  async function family() {
+    const parent = await create(basic('root'));
+    const child = await create(parent.bearer, { username: 'ann' });
+    const grandchild = await create(child.bearer);
+    const other = await create(basic('ann'));
+    expect(await isValid(grandchild)).toBe(true);
+    return { parent, child, grandchild, other };
+  }
+  const leftOfAnn = async () => (await test.accounts.book.tokens('ann')).map(({ id }) => id);
+
+  it.each<[string, (parent: { bearer: string; id: string }) => Promise<unknown>]>([
+    ['it is revoked', ({ id }) => as(basic('root')).revokeToken({ id })],
+    ['it revokes itself', ({ bearer, id }) => as(bearer).revokeToken({ id })],
+    ['its account is removed', () => test.add('heir', 'admin').then(() => test.accounts.book.remove('root'))],
+  ])('lose their records when %s', async (_, end) => {
+    const { parent, grandchild, other } = await family();
+    await end(parent);
+    expect(await leftOfAnn()).toEqual([other.id]);
+    expect(await isValid(grandchild)).toBe(false);
+    expect(await test.kv.count(prefixRange(childrenPrefix()))).toBe(0);
+  });
+
+  it.each(['while this server runs', 'before this server starts'])('end when 0.2.0 revokes it %s', async (when) => {
+    const { parent, other } = await family();
+    const isStopped = when.startsWith('before');
+    if (isStopped) await test.accounts.close();
+    await test.kv.txn({ success: [{ kind: 'delete', range: { start: tokenKey('root', parent.id) } }] });
+    if (isStopped) test = await testAccounts(test);
+    await expect.poll(leftOfAnn).toEqual([other.id]);
+  });
+
+  it('leave nothing behind when they are revoked first', async () => {
+    const { parent, child } = await family();
+    await as(basic('ann')).revokeToken({ id: child.id });
+    expect(await isValid(parent)).toBe(true);
+    expect(await test.kv.count(prefixRange(childrenPrefix()))).toBe(0);
+  });
+
+  it('cannot be created once it has ended', async () => {
+    const parent = { name: 'ann', kind: 'login', id: 'gone' } as const;
+    expect(await test.kv.get(loginKey('ann', 'gone'))).toBeUndefined();
+    const made = test.accounts.book.createToken('ann', { label: '', operations: [], expiresAt: undefined, parent });
+    await expect(made).rejects.toMatchObject({ code: 'conflict' });
+  });
+});
+
+interface Login {
+  /** Credentials that are valid now. */
+  bearer(): Promise<string>;
+  logOut(): Promise<unknown>;
+}
+
+async function savedLogin(label: string): Promise<Login> {
+  const { bearer, id } = await create(basic('ann'), { label, expiresIn: 86_400n });
+  return { bearer: async () => bearer, logOut: () => as(bearer).revokeToken({ id }) };
+}
+
+async function refreshedLogin(): Promise<Login> {
+  let { refreshToken } = await test.signIn.login('ann', password, '');
+  return {
+    async bearer() {
+      const tokens = await test.signIn.refresh(refreshToken);
+      ({ refreshToken } = tokens);
+      return `Bearer ${tokens.accessToken}`;
+    },
+    logOut: () => test.signIn.logout(refreshToken),
+  };
+}
+
+describe.each([
+  { kind: 'Login', logIn: refreshedLogin },
+  { kind: 'cairn login', logIn: () => savedLogin('login on laptop') },
+  { kind: 'the web UI', logIn: () => savedLogin('browser') },
+])('a login by $kind', ({ logIn }) => {
+  it.each<[string, (login: Login) => Promise<unknown>]>([
+    ['logout', (login) => login.logOut()],
+    ['a new password', () => as(basic('ann')).setPassword({ password: 'another horse', oldPassword: password })],
+  ])('creates tokens that outlive %s only while it is fresh', async (_, end) => {
+    const login = await logIn();
+    test.clock.pass(limits.freshLoginSeconds * 1000);
+    const early = await create(await login.bearer());
+    // A login that is created with a login is no fresher.
+    const second = await create(await login.bearer(), { label: 'browser', expiresIn: 600n });
+    test.clock.pass(1);
+    const bearer = await login.bearer();
+    const late = await create(bearer);
+    expect((await create(second.bearer)).expiresAt).toBe(second.expiresAt);
+    expect([early.expiresAt, typeof late.expiresAt]).toEqual([undefined, 'bigint']);
+    await end(login);
+    expect([await isValid({ bearer }), await isValid(early), await isValid(late)]).toEqual([false, true, false]);
+  });
+});
+
+it("sets an admin's own password by a token only with the old one", async () => {
+  const client = as((await create(basic('root'), { expiresIn: 60n })).bearer);
+  const wish = { password: 'another horse' };
+  expect(await outcomeOf(client.setPassword(wish))).toBe('unauthenticated');
+  expect(await outcomeOf(client.setPassword({ ...wish, username: 'root', oldPassword: 'wrong horse' }))).toBe(
+    'unauthenticated',
+  );
+  expect(await outcomeOf(client.setPassword({ ...wish, username: 'ann' }))).toBe('ok');
+  expect(await outcomeOf(client.setPassword({ ...wish, oldPassword: password }))).toBe('ok');
+});
+
+it('lets in all of many concurrent logins with the right password', async () => {
+  const logins = Array.from({ length: limits.failedLoginsByNameCountMax + 4 }, () =>
+    outcomeOf(as('').login({ username: 'ann', password })),
+  );
+  expect(new Set(await Promise.all(logins))).toEqual(new Set(['ok']));
+});

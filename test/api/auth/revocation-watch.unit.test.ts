@@ -1,0 +1,100 @@
+// Calls in flight end within a minute after their credentials, also on a server that did not revoke them.
+
+import { setImmediate } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { mintToken } from '../../../src/api/auth/mint-token.js';
+import { everybody, type Principal } from '../../../src/api/auth/principal.js';
+import { type Readmit, RevocationWatch } from '../../../src/api/auth/revocation-watch.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { basic, password, type TestAccounts, testAccounts } from '../../support/accounts.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+let test: TestAccounts;
+let other: TestAccounts;
+beforeEach(async () => {
+  test = await testAccounts();
+  await test.add('root', 'admin');
+  await test.add('ann', 'writer');
+  other = await testAccounts(test);
+});
+afterEach(() => Promise.all([test.accounts.close(), other.accounts.close()]));
+
+/** Whether a call that is registered now has ended a minute later. */
+async function endsInAMinute(principal: Principal, readmit: Readmit = other.accounts.gate.readmit): Promise<boolean> {
+  const clock = new ManualClock();
+  const end = vi.fn();
+  new RevocationWatch(clock, readmit).watch(principal, 'write', end);
+  for (let second = 0; second < 59; second++) {
+    clock.advance(1000);
+    await setImmediate();
+  }
+  expect(end.mock.calls.length).toBeLessThan(2);
+  return end.mock.calls.length === 1;
+}
+
+async function admitAll(): Promise<Record<string, Principal>> {
+  const admit = (authorization: string | undefined, certificateName?: string) =>
+    other.accounts.gate.admit({ authorization, address: '', certificateName }, 'write');
+  const wish = { name: 'ann', label: '', operations: [], seconds: 7200 };
+  return {
+    password: await admit(basic('ann')),
+    certificate: await admit(undefined, 'ann'),
+    login: await admit(`Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`),
+    token: await admit(`Bearer ${(await mintToken(test.accounts, test.clock, everybody, wish)).text}`),
+  };
+}
+
+const all = ['password', 'certificate', 'login', 'token'];
+
+it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
+  ['the expiry of an access token', () => test.clock.pass(2000 * limits.accessTokenSeconds), []],
+  ['the expiry of a token', () => test.clock.pass(7_200_000), ['token']],
+  ['a revocation', ({ token }) => test.accounts.book.revokeToken('ann', token!.session!.id), ['token']],
+  ['a logout', ({ login }) => test.signIn.logoutOf(login!), ['login']],
+  ['a new key', () => test.accounts.rotateKey(0), ['login', 'token']],
+  [
+    'a new password',
+    async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('another horse')),
+    ['password', 'login'],
+  ],
+  ['a role that keeps the right', () => test.accounts.book.setRoles('ann', ['admin']), []],
+  ['a role without the right', () => test.accounts.book.setRoles('ann', ['reader']), all],
+  [
+    'another account of the same name',
+    async () => {
+      await test.accounts.book.remove('ann');
+      test.clock.pass(1);
+      await test.add('ann', 'writer');
+    },
+    all,
+  ],
+])('ends the right calls after %s', async (_, change, want) => {
+  const admitted = await admitAll();
+  await change(admitted);
+  const ended: string[] = [];
+  for (const kind of all) if (await endsInAMinute(admitted[kind]!)) ended.push(kind);
+  expect(ended).toEqual(want);
+});
+
+it('ends a call that began before the first account', async () => {
+  expect(await endsInAMinute(everybody)).toBe(true);
+});
+
+it('ends calls while the metadata is out of reach, but not for one failure', async () => {
+  const failure = new CairnError('unavailable', 'no leader');
+  expect(await endsInAMinute(everybody, () => new Promise(() => {}))).toBe(true);
+  expect(await endsInAMinute(everybody, () => Promise.reject(failure))).toBe(true);
+  expect(await endsInAMinute(everybody, vi.fn(async () => {}).mockRejectedValueOnce(failure))).toBe(false);
+});
+
+it('checks a caller once for all its calls, and not after they have ended', () => {
+  const clock = new ManualClock();
+  const readmit = vi.fn(async () => {});
+  const watch = new RevocationWatch(clock, readmit);
+  const stops = [1, 2, 3].map(() => watch.watch(everybody, 'read', () => {}));
+  clock.advance(limits.credentialsRecheckMilliseconds);
+  for (const stop of stops) stop();
+  clock.advance(limits.credentialsRecheckMilliseconds);
+  expect(readmit).toHaveBeenCalledTimes(1);
+});
