@@ -62,6 +62,7 @@ interface RaftFlags {
   peerAdvertise?: string;
   peers?: RaftConfig['founders'];
   join?: readonly string[];
+  joinSecretFile?: string;
   peerTlsCert?: string;
   peerTlsKey?: string;
   peerTlsCa?: string;
@@ -152,6 +153,7 @@ export function addServerFlags(command: Command): void {
   );
   option('--peers <list>', 'NAME=HOST:PORT,… of all who found a raft group, this node included', parseFounders);
   repeated('--join <address>', 'join the raft group of the node at this address; repeatable', addressText);
+  command.option('--join-secret-file <file>', 'to join a group that has accounts: a copy of raft/SECRET of a member');
   command.option('--peer-tls-cert <file>', "this node's certificate for other nodes, with OU=node, in PEM");
   command.option('--peer-tls-key <file>', 'its private key');
   command.option('--peer-tls-ca <file>', "the authority of all nodes' certificates");
@@ -231,12 +233,22 @@ function readFlags(flags: ServeFlags): ServerConfig {
     peerAdvertise,
     peers,
     join,
+    joinSecretFile,
     peerTlsCert,
     peerTlsKey,
     peerTlsCa,
     ...settings
   } = flags;
-  const raft = raftConfig({ peerListen, peerAdvertise, peers, join, peerTlsCert, peerTlsKey, peerTlsCa });
+  const raft = raftConfig({
+    peerListen,
+    peerAdvertise,
+    peers,
+    join,
+    joinSecretFile,
+    peerTlsCert,
+    peerTlsKey,
+    peerTlsCa,
+  });
   if ((tlsCert === undefined) !== (tlsKey === undefined) || (tlsClientCa !== undefined && tlsCert === undefined)) {
     throw new CairnError('invalid_argument', 'TLS needs both --tls-cert and --tls-key');
   }
@@ -286,6 +298,7 @@ function raftConfig(flags: { readonly [Name in keyof RaftFlags]: RaftFlags[Name]
     listen: flags.peerListen ?? raft.listen,
     founders: flags.peers ?? raft.founders,
     join: flags.join ?? raft.join,
+    ...(flags.joinSecretFile !== undefined && { joinSecretFile: flags.joinSecretFile }),
     advertise: flags.peerAdvertise,
     tls: cert && key && ca ? { cert, key, ca } : undefined,
   };

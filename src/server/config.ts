@@ -40,6 +40,8 @@ export interface RaftConfig {
   readonly founders: readonly { readonly name: string; readonly address: string }[];
   /** Members of a group to join instead of founding one. */
   readonly join: readonly string[];
+  /** A copy of `raft/SECRET` of a member, to join a group that has accounts. */
+  readonly joinSecretFile?: string | undefined;
   /** Where other nodes reach this one. Undefined: at its address among the founders, or where it listens. */
   readonly advertise: string | undefined;
   /** Mutual TLS between nodes; undefined: in plain text. */

@@ -142,6 +142,7 @@ async function openGroup(
     advertise,
     founders: founders.length > 0 ? founders : [{ name: nodeId, address: advertise ?? '' }],
     join: addresses,
+    joinSecretFile: raft.joinSecretFile,
     votes: role !== 'data',
     tls: tls && { cert: readPem(tls.cert), key: readPem(tls.key), ca: readPem(tls.ca) },
   };

@@ -2,13 +2,22 @@
 
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+
+
+import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
+
+
 import { formatHash } from '../../src/base/digest.js';
+import type { AccountClient } from '../../src/client/account-client.js';
 import { connect } from '../../src/client/connect.js';
+import type { ConnectOptions } from '../../src/client/connect-options.js';
+import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { countUnsettled, findMissing, findWrongCopies } from '../support/cluster-copies.js';
 import { ClusterLoad, type Ledger, newLedger, sha256Of } from '../support/cluster-load.js';
 import { withDirectory } from '../support/local-store.js';
+import { withPeerClient } from '../support/peer-client.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { compileRelease, findRelease } from '../support/released-program.js';
@@ -71,3 +80,62 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
     });
   });
 });
+
+async function withAccounts<T>(url: string, as: ConnectOptions, work: (accounts: AccountClient) => Promise<T>): Promise<T> {
+  const client = connect(url, as);
+  try {
+    return await work(await client.accounts());
+  } finally {
+    client.close();
+  }
+}
+
+it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { timeout: 600_000 }, () =>
+  withDirectory(async (directory) => {
+    const old = join(directory, '0.2.0');
+    await mkdir(old);
+    const program = await compileRelease('0.2.0', old);
+    const group = await RaftProcesses.start(directory, 3, { program, flags: ['--workers', '0'] });
+    const [first, second, last] = group.names as [string, string, string];
+    const soon = { timeout: 60_000 };
+    const root = { user: 'root', password };
+    const create = (name: string, as: ConnectOptions) => withAccounts(group.urlOf(name)!, as, (accounts) => accounts.createToken({}));
+    const revoke = (name: string, id: string) => withAccounts(group.urlOf(name)!, root, (accounts) => accounts.revokeToken(undefined, id));
+    const expectEverywhere = async ({ token }: { token: string }, want: string) => {
+      const outcomeAt = (url: string) =>
+        withAccounts(url, { token }, (accounts) => accounts.self()).then(({ account }) => account?.name, ({ code }) => code);
+      for (const url of group.urls) await expect.poll(() => outcomeAt(url), soon).toBe(want);
+    };
+    const hello = (name: string) => withPeerClient(group.peerAddressOf(name), (client) => client.hello({}));
+    try {
+      await withAccounts(group.urls[0]!, {}, (accounts) => accounts.addAccount({ name: 'root', roles: ['admin'], password }));
+      const stored = await create(first, root);
+      group.program = undefined;
+      await group.kill(first);
+      await group.start(first);
+
+      // Whichever release revokes a token, both refuse what the new one has created with it.
+      for (const revoker of [first, last]) {
+        const parent = await create(last, root);
+        const child = await create(first, { token: parent.token });
+        await expectEverywhere(child, 'root');
+        await revoke(revoker, parent.id);
+        await expectEverywhere(child, 'unauthenticated');
+      }
+
+      // A majority of one old and one new node commits, while the third is away; the same with two new ones.
+      for (const name of [second, last]) {
+        await group.kill(name);
+        await expect.poll(() => create(first, root), soon).toBeDefined();
+        const missed = await create(first, root);
+        await group.start(name);
+        await expectEverywhere(missed, 'root');
+      }
+      for (const name of group.names) await expect(hello(name)).rejects.toMatchObject({ code: Code.Unauthenticated });
+      await group.join('late');
+      await expectEverywhere(stored, 'root');
+    } finally {
+      await group.stop();
+    }
+  }),
+);

@@ -143,6 +143,10 @@ export class RaftProcesses {
     return this.#running.get(name)?.url;
   }
 
+  peerAddressOf(name: string): string {
+    return this.#peers[this.names.indexOf(name)]!;
+  }
+
   /** The status of the group as each running server sees it. */
   async statuses(): Promise<RaftStatus[]> {
     const answers = this.urls.map(async (url) => {

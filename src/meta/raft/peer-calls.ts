@@ -10,8 +10,10 @@ import {
   type ChangeMembersResponse,
   type PeerService,
 } from '../../gen/cairn/raft/v1/peer_service_pb.js';
+import type { FileSystem } from '../../log/file-system.js';
 import type { Founders, Greeting } from './founding.js';
 import type { Group, Member } from './group.js';
+import { localSecret, secretHeader } from './group-secret.js';
 import type { PeerLinks } from './peer-links.js';
 import type { MemberRequest } from './peer-service.js';
 import { groupOf, memberMessage, memberOf } from './raft-messages.js';
@@ -23,6 +25,9 @@ export interface PeerWay {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly self: Member;
+  readonly fs: FileSystem;
+  /** The group's secret, as far as this node knows it. */
+  readonly secret: string | undefined;
 }
 
 /**
@@ -40,7 +45,7 @@ export async function meetFounders(
     const others = all.filter(({ name }) => name !== way.self.name);
     await Promise.all(
       others.map(async ({ address }) => {
-        const greeting = await hello(way, address, founders).catch(() => undefined);
+        const greeting = await greet(way, address, founders);
         if (greeting !== undefined) founders.met(greeting);
       }),
     );
@@ -48,11 +53,12 @@ export async function meetFounders(
   }
 }
 
-/** The group of a node at one of these addresses. Waits until one of them is a member. */
+/** The group of a node at one of these addresses. Waits until one of them is a member. `failed_precondition` if it requires a secret
+ * that this node does not have. */
 export async function findGroup(way: PeerWay, founders: Founders, addresses: readonly string[]): Promise<Greeting> {
   for (;;) {
     for (const address of addresses) {
-      const greeting = await hello(way, address, founders).catch(() => undefined);
+      const greeting = await greet(way, address, founders);
       // A node that is joining itself knows the group, but none of its members.
       if (greeting !== undefined && greeting.groupId !== '' && greeting.members.length > 0) return greeting;
     }
@@ -65,16 +71,29 @@ async function pause({ clock, signal }: PeerWay): Promise<void> {
   if (signal.aborted) throw new CairnError('canceled', 'this node is being stopped');
 }
 
+/** Undefined if the node does not respond. `failed_precondition` if it requires a secret that this node does not have. */
+async function greet(way: PeerWay, address: string, founders: Founders): Promise<Greeting | undefined> {
+  try {
+    return await hello(way, address, founders);
+  } catch (error) {
+    if (!(error instanceof ConnectError) || error.code !== Code.Unauthenticated) return undefined;
+    const secret = await localSecret(way.fs, address, error);
+    if (secret === undefined) throw new CairnError('failed_precondition', `${address}: ${error.rawMessage}`);
+    return hello({ ...way, secret }, address, founders).catch(() => undefined);
+  }
+}
+
 async function hello(
-  { links, signal, self }: PeerWay,
+  { links, signal, self, secret }: PeerWay,
   address: string,
   { names, members, hasMetadata }: Founders,
 ): Promise<Greeting> {
+  const headers = secret === undefined ? {} : { [secretHeader]: secret };
   const answer = await links
     .clientAt(address)
     .hello(
       { from: memberMessage(self), founders: [...names], members: members.map(memberMessage), hasMetadata },
-      { signal, timeoutMs: limits.raftHelloMillisecondsMax },
+      { signal, headers, timeoutMs: limits.raftHelloMillisecondsMax },
     );
   if (answer.member === undefined) throw new CairnError('unavailable', `${address} does not say who it is`);
   const { groupId, founders, clusterVersion } = answer;

@@ -46,6 +46,8 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
     serve() {
       const routes = connectNodeAdapter({
         routes: (router) => router.service(PeerService, peerService(host)),
+        // Nodes do not compress, and a stranger's few bytes must not expand to a large message.
+        acceptCompression: [],
         readMaxBytes: limits.raftPeerMessageBytesMax,
       });
       server.on('request', routes);

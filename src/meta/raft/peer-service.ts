@@ -1,6 +1,6 @@
-// What a node does for the other nodes of its group. Any node may call `hello`, and `changeMembers` with
-// the group's id, so that newcomers can join. All other calls refuse strangers, nodes of other groups
-// and removed nodes. `exchange` also refuses a second process that claims the id of a living one.
+// What a node does for the other nodes of its group. `hello` tells newcomers the group's id, which all other
+// calls must name; group-secret.ts says when it refuses. `changeMembers` takes any caller with the id, so that newcomers
+// can join; the others take members only. `exchange` also refuses a second process that claims the id of a living one.
 
 import { Code, ConnectError, type ServiceImpl } from '@connectrpc/connect';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -18,6 +18,7 @@ import type { KvOutcome } from '../apply-entries.js';
 import { outcomeMessage } from './command-codec.js';
 import type { Founders } from './founding.js';
 import { firstVersion, type Group, type Member } from './group.js';
+import { isSecret, secretHeader, secretRequired } from './group-secret.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
 import type { SnapshotShelf } from './snapshot-shelf.js';
 
@@ -35,6 +36,12 @@ export interface PeerHost {
   readonly group: Group | undefined;
   readonly shelf: SnapshotShelf;
   readonly founders: Founders;
+  /** The node has belonged to a group, in this process or an earlier one. */
+  readonly hasBegun: boolean;
+  /** The path of the file with the group's secret. */
+  readonly secretPath: string;
+  /** Whether `hello` requires the group's secret now. `unavailable` while the node cannot know. */
+  isClosed(): Promise<boolean>;
   receive(message: Message): void;
   /** Only while this node leads. `unavailable`: it was not proposed. `timeout`: it may have been applied, or may still be. */
   proposeHere(command: Uint8Array): Promise<KvOutcome>;
@@ -56,7 +63,8 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
 
   const checkGroup = (groupId: string) => {
     if (host.group === undefined) throw refused('unavailable', 'this node belongs to no group yet');
-    if (groupId !== host.group.groupId) throw refused('permission_denied', 'this node belongs to another group');
+    if (!isSecret(groupId, host.group.groupId))
+      throw refused('permission_denied', 'this node belongs to another group');
     return host.group;
   };
 
@@ -87,8 +95,15 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
   };
 
   return {
-    async hello({ from, groupId, founders, members, hasMetadata }) {
+    async hello({ from, groupId, founders, members, hasMetadata }, { requestHeader }) {
       const { group, self } = host;
+      if (group === undefined && host.hasBegun) throw refused('unavailable', 'this node is starting');
+      if (group !== undefined && (await host.isClosed().catch(throwConnect))) {
+        // A founder that is late knows the id of this node, which is no less secret than that of the group.
+        const isFounder = members.find(({ name }) => name === self.name)?.id === BigInt(self.id);
+        const knowsSecret = isSecret(requestHeader.get(secretHeader) ?? '', group.groupId);
+        if (!isFounder && !knowsSecret) throw secretRequired(host.secretPath);
+      }
       if (from !== undefined && group === undefined) {
         const known = members.map(memberOf);
         host.founders.met({ member: memberOf(from), groupId, founders, members: known, hasMetadata });

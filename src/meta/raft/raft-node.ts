@@ -3,7 +3,7 @@
 // do. If its disk fails, the node stops for good and reports it; only a restart, which reads what is really there, can help.
 
 import { setMaxListeners } from 'node:events';
-import { join } from 'node:path';
+import { join, resolve as resolvePath } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -17,12 +17,14 @@ import { RaftDriver } from '../../raft/raft-driver.js';
 import { raftLimits } from '../../raft/raft-options.js';
 import { emptyLog, recoverRaft } from '../../raft/recovery.js';
 import type { KvOutcome } from '../apply-entries.js';
+import { prefixRange, textKey } from '../keys.js';
 import type { KvState } from '../kv-state.js';
 import { outcomeOf } from './command-codec.js';
 import { askToEnter, findPlace, type Newcomer, type NewcomerOptions, settleVote } from './enter-group.js';
 import { fetchSnapshot } from './fetch-snapshot.js';
 import { Founders } from './founding.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
+import { readSecretFile, secretPath, writeSecretFile } from './group-secret.js';
 import { KvStateMachine } from './kv-state-machine.js';
 import { leadChangeOfMembers, leadRaiseOfVersion } from './lead-changes.js';
 import { LeaderCalls } from './leader-calls.js';
@@ -42,6 +44,8 @@ export interface RaftNodeOptions extends NewcomerOptions {
   /** `HOST:PORT` at which other nodes reach this one; if undefined, the address it listens on. */
   readonly advertise?: string | undefined;
   readonly tls: PeerTls | undefined;
+  /** A copy of a member's file with the group's secret. Read only while this node has no group. */
+  readonly joinSecretFile?: string | undefined;
   /** The newest version of entries that this node understands. Only tests set it; otherwise it is this release's. */
   readonly versionMax?: number;
 }
@@ -61,6 +65,8 @@ export interface RaftNodeParts {
   readonly onFailed: (error: CairnError) => void;
 }
 
+const accountRows = prefixRange(textKey('auth/account/'));
+
 export class RaftNode implements PeerHost {
   readonly #parts: RaftNodeParts;
   readonly #closing = new AbortController();
@@ -75,6 +81,7 @@ export class RaftNode implements PeerHost {
   #log: RaftLogStore | undefined;
   #machine: KvStateMachine | undefined;
   #driver: RaftDriver<KvOutcome, SnapshotFile> | undefined;
+  hasBegun = false;
   self!: Member;
   shelf!: SnapshotShelf;
   founders!: Founders;
@@ -112,6 +119,7 @@ export class RaftNode implements PeerHost {
   async #open(): Promise<void> {
     const { options, directory, fs, clock, random, logger, makeRoom } = this.#parts;
     const identity = await openNodeFile(fs, directory, options.name, random);
+    this.hasBegun = identity.hasBegun;
     this.shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
     const { store, stored } = await RaftLogStore.open({
       fs,
@@ -128,7 +136,8 @@ export class RaftNode implements PeerHost {
       addressOf: (id) => this.#addressOf(id),
       tls: options.tls,
       clock,
-      onBroken: (to, error) => logger.info({ peer: to, err: error }, 'the stream to a node of the group ended'),
+      onBroken: (to, error) =>
+        logger.info({ peer: this.#addressOf(to), err: error }, 'the stream to a node of the group ended'),
     });
     this.#listener = await listenToPeers(this, options);
     this.self = {
@@ -155,9 +164,16 @@ export class RaftNode implements PeerHost {
         onGroup: (group) => this.#links.keep(new Set(membersOf(group.configuration))),
         refuse: (group) => refuseNewer(group, options.name, this.#versionMax),
       },
-      () => findPlace(this.#newcomer()),
+      async () => {
+        const given =
+          options.joinSecretFile === undefined ? undefined : await readSecretFile(fs, options.joinSecretFile);
+        return findPlace(this.#newcomer(given?.secret));
+      },
     );
     const { group } = this.#machine;
+    await writeSecretFile(fs, this.secretPath, { secret: group.groupId, port: this.#listener.port }).catch(
+      (err: unknown) => logger.warn({ err }, 'the file with the secret of the group could not be written'),
+    );
     if (stored === undefined) {
       if (identity.hasBegun) {
         throw new CairnError('corrupt', 'this node has lost its log: remove it from its group, and let it join anew');
@@ -182,9 +198,23 @@ export class RaftNode implements PeerHost {
     );
   }
 
-  #newcomer(): Newcomer {
-    const { options, metadata, clock } = this.#parts;
-    const way = { links: this.#links, clock, signal: this.#closing.signal, self: this.self };
+  get secretPath(): string {
+    return secretPath(resolvePath(this.#parts.directory));
+  }
+
+  /** With mutual TLS the certificate of a caller shows that it is a node. */
+  async isClosed(): Promise<boolean> {
+    if (this.#parts.options.tls !== undefined) return false;
+    // A node that is still joining has yet to receive the accounts, and must not pass on the secret that it was given.
+    if (!this.group!.members.some(({ id }) => id === this.self.id)) {
+      throw new CairnError('unavailable', 'this node is joining its group');
+    }
+    return (await this.state.count(accountRows, {})) > 0;
+  }
+
+  #newcomer(secret = this.group?.groupId): Newcomer {
+    const { options, metadata, clock, fs } = this.#parts;
+    const way = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
     return { options, metadata, way, founders: this.founders, versionMax: this.#versionMax };
   }
 
@@ -216,7 +246,7 @@ export class RaftNode implements PeerHost {
             this.#fetchSnapshot(offer.from, offer.snapshot.index).then(
               (fetched) => done(undefined, fetched),
               (error: unknown) => {
-                logger.warn({ err: error, from: offer.from }, 'a snapshot could not be fetched');
+                logger.warn({ err: error, from: this.#addressOf(offer.from) }, 'a snapshot could not be fetched');
                 done(error instanceof CairnError ? error : new CairnError('unavailable', String(error)));
               },
             );
