@@ -25,7 +25,7 @@ describe('a planted bug is found', () => {
     { bug: 'a node takes itself for alive for ever', seed: 28 },
     { bug: 'changes are made twice', seed: 55 },
     { bug: 'deletions wait for nobody', seed: 19 },
-    { bug: 'objects are deleted at once', seed: 314 },
+    { bug: 'objects are deleted at once', seed: 361 },
     { bug: 'all deletions are forgotten', seed: 5 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();
