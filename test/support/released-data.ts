@@ -1,4 +1,4 @@
-// What a release stores for `test/e2e/released.integration.test.ts`, and what later versions must read
+// What a release stores for `test/e2e/released.system.test.ts`, and what later versions must read
 // back: blobs of every kind, a deletion, a tree, a file with versions, an unfinished upload,
 // a key of the metadata. The contents are computed from names, so that archives stay small.
 

@@ -63,6 +63,8 @@ async function write(kind: string, archive: string): Promise<void> {
   } else expected = { names: await connected(server.url, {}, storeAll) };
   await server.stop(kind === 'killed' ? 'SIGKILL' : 'SIGTERM');
   await writeFile(join(place, 'expected.json'), JSON.stringify(expected));
+  // The disk reserve is 32 MiB of random bytes, which a server writes again if they are missing.
+  await rm(join(place, 'data/reserve'), { force: true });
   await packDirectory(place, archive);
 }
 
