@@ -9,7 +9,7 @@ import { type WireScope, wireSuite } from './wire.js';
 
 export function composedWireSuite(
   settings: Pick<ServerConfig, 'lane' | 'workers'> & Partial<ServerConfig>,
-  scope?: WireScope,
+  scope: WireScope,
 ): void {
   const start = async () => {
     const directory = await mkdtemp(join(tmpdir(), 'cairn-wire-'));

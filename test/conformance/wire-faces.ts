@@ -104,8 +104,7 @@ const grpcWebFace = overHttp1('gRPC-Web', binary, createGrpcWebTransport);
 
 export const facesOfProtocols: readonly Face[] = [grpcFace, jsonFace, connectFace, grpcWebFace];
 
-export const faces: readonly Face[] = [
-  ...facesOfProtocols,
+export const otherFaces: readonly Face[] = [
   overHttp1('Connect', binary, createConnectTransport),
   overHttp1('Connect', zipped, createConnectTransport),
   webText,
@@ -117,3 +116,5 @@ export const faces: readonly Face[] = [
   overHttp2('gRPC', zipped, createGrpcTransport),
   overHttp2('gRPC', json, createGrpcTransport),
 ];
+
+export const faces: readonly Face[] = [...facesOfProtocols, ...otherFaces];

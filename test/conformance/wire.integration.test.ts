@@ -1,5 +1,8 @@
-// The two faces that differ most. `wire.every-face.system.test.ts` has all of them.
+// The wire suite with the two clients that differ most. The system tests beside this file have the other clients and servers.
 
 import { composedWireSuite } from './wire-composed.js';
+import { grpcFace, jsonFace } from './wire-faces.js';
 
-composedWireSuite({ lane: true, workers: 0 }, 'gRPC and JSON');
+const faces = [grpcFace, jsonFace];
+
+composedWireSuite({ lane: true, workers: 0 }, { blobs: faces, services: faces, grpc: true });

@@ -7,7 +7,7 @@ import { blobServiceSuite } from './wire-blob-service.js';
 import { useCaller } from './wire-caller.js';
 import { casSuite } from './wire-cas.js';
 import { endedCallsSuite } from './wire-ended-calls.js';
-import { faces, facesOfProtocols, grpcFace, jsonFace } from './wire-faces.js';
+import { type Face, grpcFace } from './wire-faces.js';
 import { grpcJsSuite } from './wire-grpc-js.js';
 import { introspectionSuite } from './wire-introspection.js';
 import { limitsSuite } from './wire-limits.js';
@@ -19,18 +19,20 @@ export interface WireServer {
   stop(): Promise<void>;
 }
 
-/**
- * Over which faces a server is asked. A server that differs from another in who answers, not in what, needs one of each protocol;
- * without the lane it answers JSON, trees, health and reflection with the same handlers as with it. 'gRPC and JSON' is for a quick
- * look, which leaves out the largest messages.
- */
-export type WireScope = 'every face' | 'a face of each protocol' | 'what the lane takes' | 'gRPC and JSON';
+/** Which parts of the suite run, and with which clients. */
+export interface WireScope {
+  /** The services for blobs. */
+  readonly blobs: readonly Face[];
+  /** Trees, health and reflection. */
+  readonly services?: readonly Face[];
+  readonly responseSizes?: readonly Face[];
+  /** Calls that end early, and the client of grpc-js. */
+  readonly grpc?: boolean;
+  /** The largest requests. */
+  readonly limits?: boolean;
+}
 
-export function wireSuite(name: string, start: () => Promise<WireServer>, scope: WireScope = 'every face'): void {
-  const isLaneAlone = scope === 'what the lane takes';
-  const isQuick = scope === 'gRPC and JSON';
-  const some = isQuick ? [grpcFace, jsonFace] : facesOfProtocols;
-  const spoken = (scope === 'every face' ? faces : some).filter(({ isJson }) => !(isLaneAlone && isJson));
+export function wireSuite(name: string, start: () => Promise<WireServer>, scope: WireScope): void {
   describe(`wire: ${name}`, () => {
     let server: WireServer;
     beforeAll(async () => {
@@ -39,22 +41,20 @@ export function wireSuite(name: string, start: () => Promise<WireServer>, scope:
     afterAll(() => server.stop());
     const baseUrl = () => server.baseUrl;
 
-    describe.each(spoken)('$name', (face) => {
+    describe.each(scope.blobs)('$name', (face) => {
       const caller = useCaller(face, baseUrl);
       casSuite(face, caller);
       transportSuite(caller);
       blobServiceSuite(caller);
     });
-    describe('ended calls', () => endedCallsSuite(useCaller(grpcFace, baseUrl)));
-    if (!isQuick) describe('limits', () => limitsSuite(useCaller(grpcFace, baseUrl)));
-    describe('grpc-js', () => grpcJsSuite(baseUrl));
-    if (isLaneAlone) return;
-    // Here the encoding makes a difference, and the way to the handler none.
-    describe.each([grpcFace, jsonFace])('$name', (face) => {
+    if (scope.grpc) describe('ended calls', () => endedCallsSuite(useCaller(grpcFace, baseUrl)));
+    if (scope.limits) describe('limits', () => limitsSuite(useCaller(grpcFace, baseUrl)));
+    if (scope.grpc) describe('grpc-js', () => grpcJsSuite(baseUrl));
+    describe.each(scope.services ?? [])('$name', (face) => {
       const caller = useCaller(face, baseUrl);
       treeServiceSuite(face, caller);
       introspectionSuite(face, caller);
-      if (!isQuick) answerSizesSuite(face, caller);
     });
+    describe.each(scope.responseSizes ?? [])('$name', (face) => answerSizesSuite(face, useCaller(face, baseUrl)));
   });
 }

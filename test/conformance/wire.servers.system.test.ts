@@ -1,0 +1,19 @@
+// The wire suite against servers in which other code handles a request. Each gets only the requests that reach that code.
+
+import { composedWireSuite } from './wire-composed.js';
+import { facesOfProtocols, grpcFace, jsonFace } from './wire-faces.js';
+
+const encodings = [grpcFace, jsonFace];
+
+composedWireSuite(
+  { lane: true, workers: 2 },
+  { blobs: facesOfProtocols, services: encodings, responseSizes: encodings, grpc: true, limits: true },
+);
+
+// The fast path handles only binary messages of the blob services.
+composedWireSuite(
+  { lane: false, workers: 0 },
+  { blobs: facesOfProtocols.filter(({ isJson }) => !isJson), grpc: true, limits: true },
+);
+
+composedWireSuite({ lane: true, workers: 0, http2: 'node' }, { blobs: [grpcFace], services: [grpcFace], grpc: true });
