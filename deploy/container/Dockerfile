@@ -10,7 +10,7 @@ RUN npm run build && npm prune --omit=dev --ignore-scripts
 
 FROM node:22-bookworm-slim
 WORKDIR /app
-COPY --from=build /src/package.json /src/README.md /src/CHANGELOG.md /src/LICENSE ./
+COPY --from=build /src/package.json /src/README.md /src/CHANGELOG.md /src/SECURITY.md /src/LICENSE ./
 COPY --from=build /src/bin ./bin
 COPY --from=build /src/docs ./docs
 COPY --from=build /src/proto ./proto

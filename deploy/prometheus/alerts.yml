@@ -70,3 +70,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot keep up"
           description: Its first thread makes calls wait for half a second. Give it workers, or spread its clients over more servers.
+
+      - alert: CairnWorkerDied
+        expr: increase(cairn_worker_deaths_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A worker thread of {{ $labels.instance }} has died
+          description: The server has replaced it, and its clients had to reconnect. The log has the cause; please report it as a bug.

@@ -5,6 +5,7 @@ import { Code, ConnectError } from '@connectrpc/connect';
 import { codeToString } from '@connectrpc/connect/protocol-connect';
 import { formatTime } from '../base/clock.js';
 import { CairnError, type ErrorCode, type ErrorSubject, errorCode, errorCodeHeader } from '../base/errors.js';
+import { limits } from '../base/limits.js';
 import type { Logger } from './logger.js';
 
 /** The errors of the LumeoFS faces: their names by their numbers. */
@@ -125,7 +126,14 @@ const placelessMessages: Partial<Record<ErrorCode, string>> = {
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
   const placeless = error.message.includes('/') ? placelessMessages[error.code] : undefined;
-  return placeless ?? error.message;
+  return placeless ?? shortened(error.message);
+}
+
+/** Messages quote their callers' input, which may be long. The result has no lone surrogates, which no protocol can send. */
+export function shortened(text: string): string {
+  const half = limits.errorMessageCharactersMax / 2;
+  const short = text.length <= 2 * half ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`;
+  return short.replace(/\p{Surrogate}/gu, '\uFFFD');
 }
 
 /** An error as both LumeoFS faces print it. */
@@ -143,7 +151,9 @@ export function toLumeoError(error: unknown, now: number): LumeoError {
   const subject = error instanceof CairnError ? error.subject : undefined;
   const missing = code === 'not_found' && subject !== undefined ? notFoundTable[subject.kind] : undefined;
   const number = missing ?? (subject?.kind === 'leader' ? leaderless : errorTable[code].lumeo);
-  const about = subject && { [subject.kind === 'parameter' ? 'parameter' : `${subject.kind}_id`]: subject.id };
+  const about = subject && {
+    [subject.kind === 'parameter' ? 'parameter' : `${subject.kind}_id`]: shortened(subject.id),
+  };
   const absent = subject?.version === undefined ? subject?.kind : `version ${subject.version}`;
   return {
     code: number,

@@ -1,6 +1,6 @@
 // What a writer states about a blob whose bytes are still to come.
 
-import { type BlobHash, type Digest, formatHash, hashesEqual } from './digest.js';
+import { type BlobHash, type Digest, hashesEqual, hashHex } from './digest.js';
 import { CairnError } from './errors.js';
 
 /** A `Digest` fits; the size is absent when it is unknown. */
@@ -9,8 +9,12 @@ export interface ExpectedBlob {
   readonly size?: number | undefined;
 }
 
-/** `digest_mismatch` unless the bytes are what the writer said they would be. */
-export function checkExpected(expected: ExpectedBlob | undefined, actual: Digest): void {
+/** `digest_mismatch` unless the bytes are what the writer said they would be. `hashName` is the function of both hashes. */
+export function checkExpected(
+  expected: ExpectedBlob | undefined,
+  actual: Digest,
+  hashName: 'blake3' | 'sha256' = 'blake3',
+): void {
   if (expected === undefined) return;
   if (expected.size !== undefined && expected.size !== actual.size) {
     throw new CairnError('digest_mismatch', `expected ${expected.size} bytes, got ${actual.size}`);
@@ -18,7 +22,7 @@ export function checkExpected(expected: ExpectedBlob | undefined, actual: Digest
   if (!hashesEqual(expected.hash, actual.hash)) {
     throw new CairnError(
       'digest_mismatch',
-      `the bytes are ${formatHash(actual.hash)}, not ${formatHash(expected.hash)}`,
+      `the bytes are ${hashName}:${hashHex(actual.hash)}, not ${hashName}:${hashHex(expected.hash)}`,
     );
   }
 }

@@ -27,12 +27,12 @@ import { BlobDeletions, type BlobDeletionsParts } from './blob-deletions.js';
 import { LocalNotes } from './notes/local-notes.js';
 import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './open-blob.js';
 import { quarantine } from './quarantine.js';
-import type { BlobRow } from './rows/blob-table.js';
+import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
 import { isHidden, unlessNote } from './rows/table-slot.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './scrub/verify-blob.js';
 import { serveThreads } from './serve-threads.js';
 import type { Spared } from './spared.js';
-import type { SharedChange, SharedParts, StoreOwner } from './store-owner.js';
+import type { SharedChange, StoreShare } from './store-owner.js';
 import type { StoreReport } from './store-report.js';
 import { BatchWriter } from './writes/batch-writer.js';
 import { BlobCommits, type BlobCommitsParts } from './writes/blob-commits.js';
@@ -59,6 +59,7 @@ export class LocalStore implements BlobStore {
   readonly #writes = new Set<Promise<unknown>>();
   readonly #places: BlobPlaces;
   readonly #committer: Committer;
+  #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
   constructor(parts: LocalStoreParts) {
@@ -288,19 +289,37 @@ export class LocalStore implements BlobStore {
   }
 
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
-  share(onChange: (change: SharedChange) => void): { readonly parts: SharedParts; readonly owner: StoreOwner } {
-    const { catalog, directory, logDirectory, durability, reserve } = this.#parts;
+  share(onChange: (change: SharedChange) => void): StoreShare {
+    const { catalog, directory, logDirectory, durability, reserve, watchers, files } = this.#parts;
     this.watch(onChange);
-    const table = catalog.table.share((shard, to) => onChange({ kind: 'moved', shard, to }));
+    const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
+    const table = catalog.table.share(onMove);
+    const temporaryPrefix = `thread${++this.#sharesCount}-`;
+    const commits = new Set<Promise<unknown>>();
+    const counted = <T>(commit: Promise<T>) => {
+      const forget = () => commits.delete(commit);
+      commits.add(commit);
+      commit.then(forget, forget);
+      return commit;
+    };
     const owner = serveThreads({
       ...{ ...this.#parts, store: this, notes: this.notes },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
-      commit: (spooled, options) => this.#tracked(spooled.then((it) => this.#commits.commit(it, options))),
-      commitMany: (blobs, options) => this.#writeMany(blobs, options, true),
+      commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
+      commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
     });
-    return { parts: { directory, logDirectory, durability, table, isFull: reserve.isFull }, owner };
+    return {
+      parts: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
+      owner,
+      async end() {
+        watchers.delete(onChange);
+        catalog.table.unshare(onMove);
+        await Promise.allSettled([...commits]);
+        await files.temporary.removeWithPrefix(temporaryPrefix);
+      },
+    };
   }
 
   close(): Promise<void> {

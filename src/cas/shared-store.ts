@@ -73,9 +73,10 @@ export class SharedStore implements BlobStore {
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
     this.#openFiles = new OpenLargeFiles(clock);
     this.#isFull = shared.isFull;
-    this.#temporary = new TemporaryFiles(fs, random, shared.directory, () => {
+    const refuseWhenFull = () => {
       if (this.#isFull) throw diskIsFull();
-    });
+    };
+    this.#temporary = new TemporaryFiles(fs, random, shared.directory, refuseWhenFull, shared.temporaryPrefix);
     this.#places = {
       find: (hash) => {
         const row = this.#row(hash);

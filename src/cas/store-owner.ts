@@ -36,6 +36,16 @@ export interface SharedParts {
   readonly table: SharedTable;
   /** Whether the disk was full when the store was shared. */
   readonly isFull: boolean;
+  /** The thread begins the names of its temporary files with this. */
+  readonly temporaryPrefix: string;
+}
+
+/** A store as it is shared with one thread. */
+export interface StoreShare {
+  readonly parts: SharedParts;
+  readonly owner: StoreOwner;
+  /** Call it when the thread has died. Waits for the commits that the thread requested, and removes its temporary files. */
+  end(): Promise<void>;
 }
 
 export type CommitOptions = Pick<WriteOptions, 'part'>;

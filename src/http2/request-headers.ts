@@ -7,19 +7,26 @@ import type { Header } from './header-decoder.js';
 /** Names are lower-case; pseudo-headers are among them. */
 export type RequestHeaders = IncomingHttpHeaders;
 
-const pseudoNames = new Set([':method', ':scheme', ':authority', ':path']);
+/** The values that each pseudo-header may have. The port checks the authority further. */
+const pseudoValues: ReadonlyMap<string, RegExp> = new Map([
+  [':method', /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/],
+  [':scheme', /^[A-Za-z][A-Za-z0-9+.-]*$/],
+  [':authority', /^[!-~]*$/],
+  [':path', /^[/*][!-~\x80-\xff]*$/],
+]);
 /** They are about one connection alone, and HTTP/2 has other ways to say the same. */
 const forbiddenNames = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);
 /** Two of them would leave open which one counts. */
 const singleNames = new Set(['host', 'content-length', 'content-type', 'authorization', 'range']);
 
 const regularName = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
-/** Line breaks and NUL. */
-const badValue = /[\0\r\n]/;
+/** As in HTTP/1.1 (RFC 9110, section 5.5), so that a stored value can be sent in either version. */
+const regularValue = /^[\t -~\x80-\xff]*$/;
 
 function kindOf({ name, value }: Header): NonNullable<Header['kind']> {
-  if (badValue.test(value)) return 'invalid';
-  if (pseudoNames.has(name)) return 'pseudo';
+  const pseudoValue = pseudoValues.get(name);
+  if (pseudoValue !== undefined) return pseudoValue.test(value) ? 'pseudo' : 'invalid';
+  if (!regularValue.test(value)) return 'invalid';
   if (!regularName.test(name) || forbiddenNames.has(name) || (name === 'te' && value !== 'trailers')) return 'invalid';
   return singleNames.has(name) ? 'single' : 'regular';
 }

@@ -29,6 +29,8 @@ export class OutgoingBody {
   end: HeaderBlock | null | undefined;
   /** Called when all of it has left. */
   sent: (() => void) | undefined;
+  /** Bytes that were handed to the socket. */
+  sentBytes = 0;
 
   constructor(
     readonly streamId: number,
@@ -145,6 +147,7 @@ export class Sender {
       pieces.shift();
     }
     body.window -= length;
+    body.sentBytes += length;
     this.#window -= length;
     if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.#patience.regain();
     return length;

@@ -5,7 +5,7 @@ import type { HeaderBlock } from './header-block.js';
 import type { ErrorCode } from './protocol.js';
 import type { RequestHeaders } from './request-headers.js';
 
-/** Called in this order. Must not throw. */
+/** Called in this order. An exception resets the stream. */
 export interface StreamListener {
   /** Bytes of the request's body. Their sender may send as many again when `taken` has been called for them. */
   data(piece: Buffer): void;

@@ -12,6 +12,7 @@ import { FrameWriter } from './frame-writer.js';
 import { HeaderBlock } from './header-block.js';
 import { HeaderDecoder } from './header-decoder.js';
 import { HeaderFrames, type ReceivedBlock, refuseSelfDependence, withoutPadding } from './header-frames.js';
+import type { OpenStreams } from './open-streams.js';
 import { Patience } from './patience.js';
 import {
   ConnectionError,
@@ -36,7 +37,11 @@ export interface SessionParts {
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
   /** Time in which the peer must have sent its settings, the only thing that it must send. */
   readonly settingsMilliseconds: number;
+  /** Shared by all sessions. */
+  readonly openStreams: OpenStreams;
   readonly onStream: (stream: ServerStream) => void;
+  /** Gets unexpected exceptions. One from a stream's listener resets that stream; any other ends the connection. */
+  readonly onException: (error: unknown) => void;
 }
 
 const noBytes = new Uint8Array(0);
@@ -92,6 +97,7 @@ export class Session {
         if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countBroken(stream);
       },
       forget: (stream) => this.#forget(stream),
+      onException: parts.onException,
     };
     const reader = new FrameReader({
       frame: (type, flags, streamId, payload) => this.#frame(type, flags, streamId, payload),
@@ -173,15 +179,21 @@ export class Session {
   #closeStreams(): void {
     const streams = [...this.#streams.values()];
     this.#streams.clear();
-    for (const stream of streams) stream.close();
+    for (const stream of streams) this.#close(stream);
+  }
+
+  #close(stream: Stream): void {
+    this.#parts.openStreams.close();
+    stream.close();
   }
 
   /**
    * Ends a connection that nobody uses, and one whose peer takes nothing, or does not even answer. Looks seldom: a peer is found
-   * silent after once to three times the time between two looks.
+   * silent after once to three times the time between two looks. Also resets the streams that have stalled.
    */
   #watch(): void {
     this.#cancelWatch = this.#parts.clock.after(limits.silentSessionMilliseconds, () => {
+      for (const stream of this.#streams.values()) stream.resetIfStalled();
       if (this.#hasMoved) this.#isProbed = false;
       else if (this.#isProbed || this.#isOver) this.#socket.destroy();
       else if (this.#streams.size === 0 && !this.#isDraining) this.drain();
@@ -200,8 +212,10 @@ export class Session {
     try {
       reader.read(chunk);
     } catch (error) {
-      if (!(error instanceof ConnectionError)) throw error;
-      this.#fail(error);
+      if (!(error instanceof ConnectionError)) this.#parts.onException(error);
+      this.#fail(
+        error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
+      );
     }
     // Who takes no answers gets to ask nothing more.
     const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > limits.unsentSessionBytesMax;
@@ -330,7 +344,7 @@ export class Session {
   /** May be called again. */
   #forget(stream: Stream): void {
     if (!this.#streams.delete(stream.id)) return;
-    stream.close();
+    this.#close(stream);
     // The peer may still have to receive a whole answer.
     if (this.#isClosing && this.#streams.size === 0 && !this.#isOver) this.#end(limits.lingerSilentMilliseconds);
   }
@@ -384,14 +398,10 @@ export class Session {
       return;
     }
     this.#lastStreamId = streamId;
-    if (this.#isClosing || this.#streams.size >= limits.streamsPerSessionCountMax) {
-      this.#patience.spend();
-      this.#writeReset(streamId, errorCodes.refusedStream);
-      return;
-    }
     const request = headers === undefined ? {} : requestHeaders(headers);
-    if (request === undefined) {
-      this.#writeReset(streamId, errorCodes.protocolError);
+    if (request === undefined || this.#isClosing || !this.#parts.openStreams.open(this.#streams.size)) {
+      this.#patience.spend();
+      this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
       return;
     }
     const stream = new Stream(this.#owner, streamId, request);

@@ -22,6 +22,7 @@ export interface StreamOwner {
   reset(stream: Stream, code: ErrorCode): void;
   /** Forgets a stream that has ended on both sides. */
   forget(stream: Stream): void;
+  onException(error: unknown): void;
 }
 
 const extraWindowBytes = limits.wideStreamWindowBytes - limits.streamWindowBytes;
@@ -42,6 +43,9 @@ export class Stream implements ServerStream {
   /** How many bytes are still to come, where the request says so. */
   #announcedBytes: number | undefined;
   #listener = nobody;
+  #receivedBytes = 0;
+  /** The bytes that had moved at the last check, if the stream was waiting for the peer then. */
+  #waitingAtBytes: number | undefined;
 
   constructor(
     owner: StreamOwner,
@@ -123,9 +127,10 @@ export class Stream implements ServerStream {
 
   receive(piece: Buffer): void {
     if (this.isClosed) return;
+    this.#receivedBytes += piece.length;
     if (this.#announcedBytes !== undefined) this.#announcedBytes -= piece.length;
     if (this.#announcedBytes !== undefined && !(this.#announcedBytes >= 0)) this.reset(errorCodes.protocolError);
-    else this.#listener.data(piece);
+    else this.#tell('data', piece);
   }
 
   receiveEnd(): void {
@@ -135,8 +140,20 @@ export class Stream implements ServerStream {
       return;
     }
     this.hasEnded = true;
-    this.#listener.end();
+    this.#tell('end');
     if (this.isAnswered) this.#owner.forget(this);
+  }
+
+  /**
+   * Resets the stream if it has waited for the peer since the last call and no byte has moved. The stream waits while the peer does not
+   * take the response, or does not end a request whose response is complete.
+   */
+  resetIfStalled(): void {
+    const movedBytes = this.#receivedBytes + this.#body.sentBytes;
+    const isWaiting = this.isAnswered || this.#body.pieces.length > 0;
+    if (isWaiting && movedBytes === this.#waitingAtBytes)
+      this.reset(this.isAnswered ? errorCodes.noError : errorCodes.cancel);
+    this.#waitingAtBytes = isWaiting ? movedBytes : undefined;
   }
 
   /** To be called once, by the owner. */
@@ -144,6 +161,15 @@ export class Stream implements ServerStream {
     this.isClosed = true;
     if (this.#isWide) this.#owner.budget.give(extraWindowBytes);
     this.#owner.sender.drop(this.#body);
-    this.#listener.closed();
+    this.#tell('closed');
+  }
+
+  #tell(event: keyof StreamListener, piece?: Buffer): void {
+    try {
+      this.#listener[event](piece!);
+    } catch (error) {
+      this.#owner.onException(error);
+      this.reset(errorCodes.internalError);
+    }
   }
 }

@@ -112,7 +112,7 @@ export class Sha256Store implements NamedBlobs {
       return { ...result, digest: toDigest(expect.hash, digest.size) };
     } catch (error) {
       if (overtakenBy === undefined) throw error;
-      checkExpected(expect, overtakenBy.digest);
+      checkExpected(expect, overtakenBy.digest, 'sha256');
       return overtakenBy;
     } finally {
       waiting.abort();
@@ -147,7 +147,7 @@ export function sha256Digest(bytes: Uint8Array): Digest {
 
 function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
   try {
-    checkExpected(expected, actual);
+    checkExpected(expected, actual, 'sha256');
     return undefined;
   } catch (error) {
     return error as CairnError;
@@ -179,5 +179,5 @@ async function* checked(pieces: Interruptible, expect: ExpectedBlob): AsyncGener
   } finally {
     pieces.abandon();
   }
-  checkExpected(expect, toDigest(toHash(sha256.digest()), size));
+  checkExpected(expect, toDigest(toHash(sha256.digest()), size), 'sha256');
 }

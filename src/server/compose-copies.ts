@@ -74,8 +74,8 @@ export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swe
   readonly keepers: Pick<Cluster, 'copyCount' | 'keepersOf'>;
   /** This node's store, as all nodes use it. */
   readonly own: OwnStore;
-  /** To be called with what tells the same of another thread as `ReplicatedStore.settled` does. */
-  addWriter(settled: ReplicatedStore['settled']): void;
+  /** Registers another thread's `ReplicatedStore.settled`, until `gone` aborts. */
+  addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
   /** As `ReplicatedStore.spread`. */
   readonly spread: ReplicatedStore['spread'];
   /** The blobs of the whole cluster. Closes this node's store. */
@@ -159,9 +159,9 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     const movers = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
     return rate === undefined ? undefined : rate / Math.max(1, movers);
   });
-  const writers: ReplicatedStore['settled'][] = [(...which) => replicated.settled(...which)];
+  const writers = new Set<ReplicatedStore['settled']>([(...which) => replicated.settled(...which)]);
   const writesSettled: ReplicatedStore['settled'] = async (...which) => {
-    await Promise.all(writers.map((settled) => settled(...which)));
+    await Promise.all(Array.from(writers, (settled) => settled(...which)));
   };
   const hasOldBlobs = () => nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
   const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
@@ -276,7 +276,10 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       for await (const progress of fillGroup(moveParts, group, signal)) onProgress(progress);
     },
     writesSettled,
-    addWriter: (settled) => void writers.push(settled),
+    addWriter(settled, gone) {
+      writers.add(settled);
+      gone.addEventListener('abort', () => writers.delete(settled));
+    },
     spread: (...written) => replicated.spread(...written),
     async mend(chunk, signal) {
       if (isReplicated) return mendCopies({ ...moveParts, behind }, chunk, signal);

@@ -3,6 +3,7 @@
 
 import { setMaxListeners } from 'node:events';
 import type { Accounts } from '../api/auth/accounts.js';
+import { AnonymousRequests } from '../api/auth/anonymous-requests.js';
 import { NodeGate } from '../api/auth/node-tokens.js';
 import { SignIn } from '../api/auth/sign-in.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../api/call-log.js';
@@ -92,6 +93,8 @@ export function composeFaces(parts: FacesParts): Faces {
   // Every call under way listens to this signal.
   setMaxListeners(0, shutdown.signal);
   const calls = {
+    anonymous: new AnonymousRequests(),
+    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
     nextCallId: tracer?.callIds(callIds()) ?? callIds(),
     onCall: observeAll([
       metrics.observeCall,
@@ -149,7 +152,7 @@ export function composeFaces(parts: FacesParts): Faces {
 
 /** What only RPCs need. */
 function rpcPartsOf(parts: FacesParts) {
-  const { config, logger, clock, random, serving, tokens, numbers, budget, own, copies, accounts, metadata } = parts;
+  const { config, logger, clock, random, serving, tokens, budget, own, copies, accounts, metadata } = parts;
   const { cluster, files, treeNames, numberedFiles, streams } = parts.files;
   const { retaining, calls } = parts.retention;
   const { kv, members } = metadata;
@@ -170,6 +173,5 @@ function rpcPartsOf(parts: FacesParts) {
     lookups: new TurnBudget(limits.lookupSliceCountMax),
     completeTrees:
       own instanceof LocalStore && copies === undefined ? new CompleteTrees(() => own.deletedCount) : undefined,
-    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
   };
 }

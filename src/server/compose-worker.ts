@@ -2,6 +2,7 @@
 // reads by itself, or on the stores of all nodes that have copies of the blobs. It forwards all other requests to the owner.
 
 import { setMaxListeners } from 'node:events';
+import { AnonymousRequests } from '../api/auth/anonymous-requests.js';
 import type { Gate } from '../api/auth/gate.js';
 import { NodeGate } from '../api/auth/node-tokens.js';
 import { everybody, type Principal } from '../api/auth/principal.js';
@@ -38,7 +39,7 @@ import type { Forwarder } from './forwarder.js';
 import { guardsFor } from './guards.js';
 import type { createLogger } from './logger.js';
 import { keptUntil, promising } from './open-cache.js';
-import type { AskedAdmission, SharedNumbers } from './share-with-worker.js';
+import type { AskedAdmission, BudgetShares, SharedNumbers } from './share-with-worker.js';
 import type { ThreadLink } from './thread-link.js';
 import type { WorkerCopiesParts } from './worker-copies.js';
 
@@ -74,6 +75,7 @@ export interface ComposeWorkerParts {
   readonly own: BlobStore;
   readonly outboards: Outboards;
   readonly numbers: SharedNumbers;
+  readonly shares: BudgetShares;
   readonly owner: ThreadLink;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -85,6 +87,7 @@ export interface ComposeWorkerParts {
 export interface WorkerComposition {
   readonly serving: ServingState;
   readonly metrics: Metrics;
+  readonly anonymous: AnonymousRequests;
   readonly shutdown: AbortController;
   /** Resolves when nothing is written any more that requests have begun. */
   settled(): Promise<void>;
@@ -103,7 +106,7 @@ interface Answerers {
 }
 
 export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
-  const { config, name, outboards, numbers, owner, logger, clock, random, tracer, connections } = parts;
+  const { config, name, outboards, numbers, shares, owner, logger, clock, random, tracer, connections } = parts;
   const serving = new ServingState();
   const metrics = createMetrics({ connections });
   const shutdown = new AbortController();
@@ -117,7 +120,8 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     slowCallLogger(logger, config.slowCallMilliseconds),
     ...(tracer === undefined ? [] : [tracer.answered]),
   ]);
-  const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
+  const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
+  const anonymous = new AnonymousRequests();
   const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
   const readmit: Readmit = async (principal, need) => {
     if (hasAccounts()) await owner.ask('readmit', { principal, need });
@@ -136,7 +140,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
-    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
+    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
   };
   const observed = (blobs: BlobStore) =>
     new MeteredStore({ store: promising(blobs, numbers), clock, observe: metrics.observeStore });
@@ -150,7 +154,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
       lane: new Lane({ ...over, remoteExecution }),
-      http: httpFace({ ...over, gate, random, metrics, apiRoutes }),
+      http: httpFace({ ...over, gate, anonymous, random, metrics, apiRoutes }),
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
@@ -188,6 +192,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
   return {
     serving,
     metrics,
+    anonymous,
     shutdown,
     async settled() {
       await Promise.all([alone.http.settled(), together?.http.settled()]);

@@ -44,6 +44,8 @@ export interface ComposeParts {
   connections(): number;
   /** The metrics of all workers. */
   workerSnapshots(): Promise<readonly Snapshot[]>;
+  /** Workers that have died since the start. */
+  workerDeaths(): number;
 }
 
 export interface Composition extends Pick<Faces, 'http' | 'shutdown' | 'listenersFor'> {
@@ -131,6 +133,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
       isReadOnly: () => serving.reason !== undefined,
       freeBytes: config.store === undefined ? async () => (await diskSpaceOf(config.data)).freeBytes : undefined,
       ignoredTokens: () => tokens.ignoredCount,
+      workerDeaths: parts.workerDeaths,
       others: workerSnapshots,
     },
   });

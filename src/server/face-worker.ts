@@ -1,5 +1,5 @@
-// A worker thread: serves the connections that it is given, answers what it can, forwards the rest. It lives as long as the
-// process. When it fails, the process ends, since its connections cannot be given to another.
+// A worker thread: serves the connections that it is given, answers what it can, forwards the rest. If it dies, its
+// connections close, and the main thread starts another in its place.
 
 import { parentPort, workerData } from 'node:worker_threads';
 import { createPort, type Port } from '../api/port/port.js';
@@ -18,7 +18,7 @@ import { Forwarder } from './forwarder.js';
 import { createLogger } from './logger.js';
 import { openTracing, tracedListeners } from './open-tracing.js';
 import { LinkedOwnStore } from './own-store-link.js';
-import type { SharedNumbers } from './share-with-worker.js';
+import type { BudgetShares, SharedNumbers } from './share-with-worker.js';
 import { receiveSockets } from './socket-pipe.js';
 import { linkedOwner } from './store-link.js';
 import { ThreadLink, toPlainError } from './thread-link.js';
@@ -30,6 +30,7 @@ export interface WorkerStart {
   readonly config: WorkerConfig;
   readonly shared: SharedParts;
   readonly numbers: SharedNumbers;
+  readonly shares: BudgetShares;
   /** Path of the owner's end of the tunnel of each address. */
   readonly tunnels: readonly string[];
   /** Path of the pipe that brings connections, each with the index of its address in the configuration. */
@@ -39,7 +40,7 @@ export interface WorkerStart {
 }
 
 async function run(start: WorkerStart): Promise<void> {
-  const { index, config, shared, numbers, tunnels, sockets, held } = start;
+  const { index, config, shared, numbers, shares, tunnels, sockets, held } = start;
   const clock = systemClock;
   const random = systemRandom;
   const logger = createLogger(config.logLevel);
@@ -71,7 +72,8 @@ async function run(start: WorkerStart): Promise<void> {
     },
   });
   const store = new SharedStore({ shared, owner: linkedOwner(owner), fs: nodeFileSystem, clock, random });
-  const outboards = new Outboards(store, { fs: nodeFileSystem, directory: shared.directory, random });
+  const { directory, temporaryPrefix } = shared;
+  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
   const own = config.cluster === undefined ? store : new LinkedOwnStore(store, owner, numbers);
   const composition = composeWorker({
@@ -81,6 +83,7 @@ async function run(start: WorkerStart): Promise<void> {
     own,
     outboards,
     numbers,
+    shares,
     owner,
     logger,
     clock,
@@ -91,11 +94,12 @@ async function run(start: WorkerStart): Promise<void> {
   try {
     tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const [at, address] of config.listen.entries()) {
-      const forwarder = new Forwarder(tunnels[at]!, clock);
+      const forwarder = new Forwarder({ path: tunnels[at]!, clock, logger, anonymous: composition.anonymous });
       const port = createPort({
         ...tracedListeners(composition.listenersFor(address, forwarder), tracer),
         tls: tls?.end,
         clock,
+        logger,
       });
       ports.push(port);
     }

@@ -11,32 +11,44 @@ import {
 } from 'node:http';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import type { Socket } from 'node:net';
+import { type AnonymousRequests, anonymousHeader } from '../api/auth/anonymous-requests.js';
+import { connectionOf } from '../api/auth/connection.js';
 import { lingerOver } from '../api/flow/linger.js';
+import type { Logger } from '../api/logger.js';
 import { hostOfOldRequests } from '../api/port/authority.js';
+import { contained } from '../api/port/contained.js';
 import type { Http2Request, Http2Response } from '../api/port/http2-request.js';
 import type { NodeRequest, NodeResponse } from '../api/port/request-listener.js';
 import { type Clock, nextTurn } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 import { openTunnel } from './tunnel.js';
 
-/** Headers that are about one connection alone (RFC 9110 section 7.6.1), and are not forwarded. */
-const hopByHop = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade']);
+/**
+ * Headers that are not forwarded: those about one connection alone (RFC 9110 section 7.6.1), and `trailer`, since no trailers of HTTP/1.1
+ * are forwarded either.
+ */
+const hopByHop = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade', 'trailer', anonymousHeader]);
+
+export interface ForwarderParts {
+  /** The owner's end of the tunnel. */
+  readonly path: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly anonymous: AnonymousRequests;
+  /**
+   * A connection of HTTP/1.1 through the tunnel is closed from here when it is idle for so long, which must be before the owner would:
+   * a request that met the owner's end would not be answered.
+   */
+  readonly idleMilliseconds?: number;
+}
 
 export class Forwarder {
-  readonly #path: string;
-  readonly #clock: Clock;
-  readonly #idleMilliseconds: number;
+  readonly #parts: ForwarderParts;
   readonly #sessions = new WeakMap<Socket, ClientHttp2Session>();
   readonly #agents = new WeakMap<Socket, Agent>();
 
-  /**
-   * `path` is the owner's end of the tunnel. A connection of HTTP/1.1 through it is closed from here when it is idle for so long,
-   * which must be before the owner would: a request that met the owner's end would not be answered.
-   */
-  constructor(path: string, clock: Clock, idleMilliseconds: number = limits.idleConnectionMillisecondsMax / 2) {
-    this.#path = path;
-    this.#clock = clock;
-    this.#idleMilliseconds = idleMilliseconds;
+  constructor(parts: ForwarderParts) {
+    this.#parts = parts;
   }
 
   /** Forwards a request that has not been answered yet. */
@@ -54,7 +66,7 @@ export class Forwarder {
       if (request.complete) return;
       if (onward !== undefined) request.unpipe(onward);
       onward?.destroy();
-      lingerOver(request, response.statusCode, this.#clock);
+      lingerOver(request, response.statusCode, this.#parts.clock);
     });
     if (onward !== undefined) request.pipe(onward);
   }
@@ -62,24 +74,46 @@ export class Forwarder {
   #overHttp2(request: Http2Request, response: Http2Response): ClientHttp2Stream | undefined {
     let onward: ClientHttp2Stream;
     try {
-      onward = this.#sessionFor(request.socket).request(request.headers, { endStream: false });
+      const { 'http2-settings': _settings, ...headers } = request.headers;
+      onward = this.#sessionFor(request.socket).request(headers, { endStream: false });
     } catch {
       response.destroy();
       return undefined;
     }
     onward.on('error', () => {});
-    forwardAnswer(onward, response);
+    onward.on(
+      'response',
+      contained(this.#parts.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
+        if (mark !== undefined) this.#countAnonymous(request, response);
+        response.writeHead(status ?? 500, headers);
+        if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) response.end();
+        else {
+          response.flushHeaders();
+          onward.pipe(response, { end: false });
+        }
+      }),
+    );
+    onward.on(
+      'trailers',
+      contained(this.#parts.logger, response, (trailers) => response.addTrailers(trailers)),
+    );
+    onward.on('continue', () => response.writeContinue());
+    forwardEnd(onward, response);
     request.once('close', () => {
       if (!request.complete) onward.close(constants.NGHTTP2_CANCEL);
     });
     return onward;
   }
 
+  #countAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
+    this.#parts.anonymous.enterUntilClosed(connectionOf(socket).address, response);
+  }
+
   #sessionFor(client: Socket): ClientHttp2Session {
     const known = this.#sessions.get(client);
     if (known !== undefined && !known.destroyed && !known.closed) return known;
     const session = connect('http://owner', {
-      createConnection: () => openTunnel(this.#path, client),
+      createConnection: () => openTunnel(this.#parts.path, client),
       settings: {
         enablePush: false,
         initialWindowSize: limits.wideStreamWindowBytes,
@@ -106,7 +140,13 @@ export class Forwarder {
       setHost: false,
     });
     onward.on('continue', () => response.writeContinue());
-    onward.on('response', (answer) => answerFrom(answer, response));
+    onward.on(
+      'response',
+      contained(this.#parts.logger, response, (answer: IncomingMessage) => {
+        if (anonymousHeader in answer.headers) this.#countAnonymous(request, response);
+        answerFrom(answer, response);
+      }),
+    );
     onward.on('error', () => {
       // Without an answer the client finds its connection closed, as when the server ends.
       if (!response.writableEnded) response.destroy();
@@ -118,9 +158,10 @@ export class Forwarder {
   #agentFor(client: Socket): Agent {
     let agent = this.#agents.get(client);
     if (agent === undefined) {
-      const made = new Agent({ keepAlive: true, maxSockets: 1, timeout: this.#idleMilliseconds });
+      const timeout = this.#parts.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
+      const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
       // The agent makes its connections by this method, which its types do not declare.
-      Object.assign(made, { createConnection: () => openTunnel(this.#path, client) });
+      Object.assign(made, { createConnection: () => openTunnel(this.#parts.path, client) });
       client.once('close', () => made.destroy());
       this.#agents.set(client, made);
       agent = made;
@@ -130,7 +171,7 @@ export class Forwarder {
 
   /** Forwards a connection as it is. */
   connection(client: Socket): { run(): Promise<void>; drain(): void } {
-    const onward = openTunnel(this.#path, client);
+    const onward = openTunnel(this.#parts.path, client);
     return {
       run: () =>
         new Promise((resolve) => {
@@ -154,19 +195,8 @@ export class Forwarder {
   }
 }
 
-function forwardAnswer(from: ClientHttp2Stream, to: Http2Response): void {
+function forwardEnd(from: ClientHttp2Stream, to: Http2Response): void {
   const isWhole = () => from.rstCode === constants.NGHTTP2_NO_ERROR && to.headersSent;
-  from.on('continue', () => to.writeContinue());
-  from.on('response', ({ ':status': status, ...headers }, flags) => {
-    to.writeHead(status ?? 500, headers);
-    if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) {
-      to.end();
-      return;
-    }
-    to.flushHeaders();
-    from.pipe(to, { end: false });
-  });
-  from.on('trailers', (trailers) => to.addTrailers(trailers));
   from.on('end', () => {
     // Trailers are reported a little later.
     nextTurn(() => {
@@ -184,6 +214,10 @@ function answerFrom(answer: IncomingMessage, response: ServerResponse): void {
   const headers = endToEnd(answer.rawHeaders, 'transfer-encoding');
   response.writeHead(answer.statusCode!, answer.statusMessage, headers);
   answer.pipe(response);
+  // The owner's own timeout does not cover the bytes that have left it.
+  response.setTimeout(limits.stalledBodyMillisecondsMax, () => {
+    if (response.writableLength > 0) response.destroy();
+  });
   // The first byte of a live stream may be long in coming. The head of other answers leaves with their bytes.
   nextTurn(() => {
     if (!response.writableEnded) response.flushHeaders();

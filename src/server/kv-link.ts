@@ -10,9 +10,12 @@ interface OpenWatch {
   readonly end: AbortController;
 }
 
-/** Answers the questions of the other thread with this store. */
-export function kvHandlers(kv: KvStore): Handlers {
+/** Serves the other thread's requests from this store. `gone` aborts when that thread has died, and ends its watches. */
+export function kvHandlers(kv: KvStore, gone?: AbortSignal): Handlers {
   const watches = new Map<number, OpenWatch>();
+  gone?.addEventListener('abort', () => {
+    for (const { end } of watches.values()) end.abort();
+  });
   let nextId = 0;
   return {
     get: ({ key, options }: { key: Uint8Array; options: ReadOptions }) => kv.get(key, options),

@@ -31,15 +31,19 @@ interface AdmittedWrite extends Pick<BegunWrite, 'admitted'> {
   readonly id: number;
 }
 
-/** Answers the questions of the worker with this store. */
-export function ownStoreHandlers(own: Pick<OwnStore, 'beginWrite' | 'stat' | 'delete'>): Handlers {
+/** Serves the worker's requests from this store. `gone` aborts when the worker has died; its writes then end as failed. */
+export function ownStoreHandlers(own: Pick<OwnStore, 'beginWrite' | 'stat' | 'delete'>, gone: AbortSignal): Handlers {
   const writes = new Map<number, BegunWrite['end']>();
+  gone.addEventListener('abort', () => {
+    for (const end of writes.values()) end();
+  });
   let nextId = 0;
   return {
     async ownWriteBegins(blobs: BlobHash[] | undefined): Promise<AdmittedWrite> {
       const id = nextId++;
       const { admitted, end } = await own.beginWrite(blobs);
-      writes.set(id, end);
+      if (gone.aborted) end();
+      else writes.set(id, end);
       return { id, admitted };
     },
     ownWriteEnds({ id, written }: { id: number; written: BlobHash[] | undefined }) {

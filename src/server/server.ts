@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
+import type { Logger } from '../api/logger.js';
 import { isLoopback } from '../api/port/guard.js';
 import { createListener, type Listener } from '../api/port/listener.js';
 import { createPort, type Port } from '../api/port/port.js';
@@ -31,7 +32,7 @@ export interface RunningServer {
   close(): Promise<void>;
   /** Reads the files of the certificates anew, where there are any. Never rejects: what is wrong with them is logged. */
   reloadCertificates(): Promise<void>;
-  /** Resolves when the server can no longer do its work and should be ended: a worker has failed. */
+  /** Resolves when the server can no longer do its work and should be ended: its workers have died, and no new one starts. */
   readonly failed: Promise<Error>;
 }
 
@@ -70,6 +71,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     tracer: tracing?.tracer,
     connections,
     workerSnapshots,
+    workerDeaths: () => stopping.workers?.deathsCount ?? 0,
   });
   const stopping: Stopping = { composition, ports, clock, tracing, doors: [] };
   let fail = (_error: Error) => {};
@@ -83,13 +85,13 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     if (config.workers === 0) tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const address of config.listen) {
       const answering = tracedListeners(composition.listenersFor(address), tracing?.tracer);
-      ports.push(createPort({ ...answering, tls: tls?.end, clock }));
+      ports.push(createPort({ ...answering, tls: tls?.end, clock, logger }));
     }
     if (config.workers > 0) {
       // What makes no sense was logged once.
       const told = tracing === undefined ? { ...config, openTelemetry: {} } : config;
-      await startWorkers(told, stopping, (error) => {
-        logger.fatal({ err: error }, 'a worker has failed');
+      await startWorkers(told, stopping, logger, (error) => {
+        logger.fatal({ err: error }, 'no worker can start');
         fail(error);
       });
     }
@@ -151,6 +153,7 @@ function refuseExposure({ listen, insecure, data }: ServerConfig, accounts: Pick
 async function startWorkers(
   config: ServerConfig,
   stopping: Stopping,
+  logger: Logger,
   onFailure: (error: Error) => void,
 ): Promise<void> {
   const { sharing, serving } = stopping.composition;
@@ -161,7 +164,8 @@ async function startWorkers(
     config.data,
     stopping.ports.map((port) => (socket: Socket) => port.adopt(socket)),
   );
-  const workers = await FaceWorkers.start({ config, sharing, tunnels: stopping.tunnels.paths, onFailure });
+  const { clock, tunnels } = stopping;
+  const workers = await FaceWorkers.start({ config, sharing, tunnels: tunnels.paths, logger, clock, onFailure });
   stopping.workers = workers;
   for (const index of config.listen.keys())
     stopping.doors.push(createListener((socket) => workers.give(socket, index), true));

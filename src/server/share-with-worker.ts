@@ -6,6 +6,7 @@ import type { Need, Principal } from '../api/auth/principal.js';
 import type { TokenClaims } from '../api/auth/signed-tokens.js';
 import type { Admission } from '../api/rpc/rpc-parts.js';
 import type { BlobStore, WriteResult } from '../base/blob-store.js';
+import { reclaimShare } from '../base/byte-budget.js';
 import type { LocalStore } from '../cas/local-store.js';
 import type { SharedChange, SharedParts, StoreOwner } from '../cas/store-owner.js';
 import type { Cluster } from '../cluster/cluster.js';
@@ -38,8 +39,12 @@ export interface SharedNumbers {
   readonly holds: SharedHolds;
 }
 
+/** How much of each budget one worker holds. */
+export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes'>;
+
+const number = () => new Int32Array(new SharedArrayBuffer(4));
+
 export function newSharedNumbers(promises?: SharedPromises): SharedNumbers {
-  const number = () => new Int32Array(new SharedArrayBuffer(4));
   return {
     ...{ budgetBytes: number(), messageBytes: number(), accountsExist: number(), keyTurn: number() },
     ...{ isReplicated: number(), sweeps: number(), promises, holds: shareHolds() },
@@ -80,12 +85,19 @@ export interface AskedAdmission {
 
 export interface SharedWithWorker {
   readonly parts: SharedParts;
+  readonly shares: BudgetShares;
   readonly handlers: Handlers;
+  /** Aborts during `release`, when no commit of the worker is in flight any more. */
+  readonly gone: AbortSignal;
+  /** Releases all that the worker held when it died: memory of the budgets, temporary files, writes and watches. */
+  release(): Promise<void>;
 }
 
 /** Shares the store with one worker. */
 export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChange) => void): SharedWithWorker {
-  const { parts, owner } = sharing.store.share(onChange);
+  const { parts, owner, end } = sharing.store.share(onChange);
+  const shares = { budgetBytes: number(), messageBytes: number() };
+  const gone = new AbortController();
   /** Objects that stand for the worker's HTTP/2 sessions, to which tokens belong. */
   const sessions = new Map<number, object>();
   const sessionOf = (id: number) => {
@@ -95,6 +107,13 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
   };
   return {
     parts,
+    shares,
+    gone: gone.signal,
+    async release() {
+      reclaimShare(sharing.numbers.budgetBytes, shares.budgetBytes);
+      reclaimShare(sharing.numbers.messageBytes, shares.messageBytes);
+      await end().finally(() => gone.abort());
+    },
     handlers: {
       ...storeHandlers({
         ...inMaintenance(owner, sharing.maintenance),
@@ -108,7 +127,7 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
           session === undefined ? undefined : sessionOf(session),
         ),
       verifyNode: (token: string) => sharing.verifyNode(token),
-      ...(sharing.copies && copiesHandlers(sharing.copies)),
+      ...(sharing.copies && copiesHandlers(sharing.copies, gone.signal)),
       ...fileHandlers(sharing.files),
       pass: ({ caller, need }: { caller: Caller; need: Need }) => sharing.gate.admit(caller, need),
       readmit: ({ principal, need }: { principal: Principal; need: Need }) => sharing.gate.readmit(principal, need),
@@ -117,9 +136,9 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
   };
 }
 
-function copiesHandlers({ own, kv, nodeToken, spread }: SharedCopies): Handlers {
+function copiesHandlers({ own, kv, nodeToken, spread }: SharedCopies, gone: AbortSignal): Handlers {
   return {
-    ...{ ...ownStoreHandlers(own), ...kvHandlers(kv) },
+    ...{ ...ownStoreHandlers(own, gone), ...kvHandlers(kv, gone) },
     nodeToken: () => nodeToken(),
     spread: ({ written, part }: { written: WriteResult; part: true | undefined }, signal: AbortSignal) =>
       spread(written, { part, signal }),

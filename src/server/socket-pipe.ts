@@ -19,6 +19,7 @@ interface PipeHandle {
   readStart(): number;
   writeUtf8String(request: object, text: string, sent?: object): number;
   unref(): void;
+  close(): void;
 }
 
 interface Bindings {
@@ -107,7 +108,7 @@ export class SocketSender {
     this.#pipe = newPipe();
     this.#pipe.open(handleOf(accepted).fd);
     this.#pipe.onread = () => {
-      // The receiver sends a byte for each connection that it has. When the receiver ends, so does the process.
+      // The receiver sends a byte for each connection that it has.
       for (let left = bytesRead(); left > 0; left--) this.#underWay.shift()?.destroy();
     };
     this.#pipe.readStart();
@@ -121,6 +122,14 @@ export class SocketSender {
     if (error === 0) this.#underWay.push(socket);
     else socket.destroy();
     return error === 0;
+  }
+
+  /** Call it when the receiver has died. Closes the pipe, and the connections that the receiver had not taken. */
+  close(): void {
+    // Both handles have the same descriptor. A second close could hit a file that another thread has opened meanwhile.
+    this.#accepted.unref();
+    this.#pipe.close();
+    for (const socket of this.#underWay.splice(0)) socket.destroy();
   }
 
   /** Lets the process end while the pipe is open. */

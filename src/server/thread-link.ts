@@ -78,11 +78,12 @@ export class ThreadLink {
     if (this.#ended === undefined) this.#send({ kind: 'tell', name, news });
   }
 
-  /** The other side is gone: questions that it has not answered fail, and so do later ones. */
+  /** The other side is gone. Pending and later requests to it fail, and the signals of its own requests abort. */
   end(): void {
     this.#ended ??= new CairnError('unavailable', 'the other thread has ended');
     for (const { reject } of this.#pending.values()) reject(this.#ended);
     this.#pending.clear();
+    for (const abort of this.#answering.values()) abort.abort();
   }
 
   #send(message: Message, transfer: readonly Transferable[] = []): void {

@@ -98,7 +98,7 @@ function readEnds(socket: Socket, done: (ends: Ends) => void): void {
 
 /** The same socket, with the addresses and the certificate of the client's connection. */
 function disguised(socket: Socket, { commonName, ...ends }: Ends): Socket {
-  const shown = { ...ends, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
+  const shown = { ...ends, isTunnel: true, getPeerCertificate: () => ({ subject: { CN: commonName } }) };
   for (const [name, value] of Object.entries(shown)) Object.defineProperty(socket, name, { value });
   return socket;
 }

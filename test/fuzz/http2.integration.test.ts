@@ -6,12 +6,12 @@ import { frameFlags, frameTypes } from '../../src/http2/protocol.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit } from '../support/random.js';
 import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/raw-http2.js';
-import { streamMemory } from '../support/stream-memory.js';
+import { portParts } from '../support/stream-memory.js';
 import { mutateBytes } from './fuzzing.js';
 
 let port: Port;
 let number: number;
-const memory = streamMemory();
+const memory = portParts();
 
 beforeAll(async () => {
   port = createPort({

@@ -40,6 +40,13 @@ describe('requestHeaders', () => {
     { name: 'a capital letter', lines: [...head, 'Accept: */*'] },
     { name: 'an empty name', lines: [...head, ': x'] },
     { name: 'a line break', lines: [...head, 'a: b\nc'] },
+    { name: 'a control character, which HTTP/1.1 could not send back', lines: [...head, 'a: b\x01'] },
+    ...[':method: ', ':method: G T', ':scheme: ht tp', ':path: /a b', ':path: /\t', ':path: /\x1b', ':path: a'].map(
+      (line) => ({
+        name: JSON.stringify(line),
+        lines: [line, ...head.filter((other) => !other.startsWith(line.split(' ')[0]!))],
+      }),
+    ),
     { name: 'a header about the connection', lines: [...head, 'connection: close'] },
     { name: 'other trailers than it may announce', lines: [...head, 'te: gzip'] },
   ])('refuses $name', ({ lines }) => {

@@ -11,7 +11,7 @@ import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import { data, frame, numbers, ordinary, preface, RawHttp2, setting } from '../support/raw-http2.js';
-import { streamMemory } from '../support/stream-memory.js';
+import { portParts } from '../support/stream-memory.js';
 
 /** Tells what it got. */
 const echo: RequestListener = async (request, response) => {
@@ -42,7 +42,7 @@ let sides: Side[];
 beforeAll(async () => {
   sides = await Promise.all(
     (['own', 'node'] satisfies Http2Kind[]).map(async (http2) => {
-      const port = createPort({ handler: echo, http2, ...streamMemory() });
+      const port = createPort({ handler: echo, http2, ...portParts() });
       const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
       return { port, number };
     }),

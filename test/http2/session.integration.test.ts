@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ByteBudget } from '../../src/base/byte-budget.js';
 import { limits } from '../../src/base/limits.js';
 import { HeaderBlock } from '../../src/http2/header-block.js';
+import { OpenStreams } from '../../src/http2/open-streams.js';
 import { errorCodes, frameFlags, frameTypes, settingNames } from '../../src/http2/protocol.js';
 import type { ServerStream, StreamListener } from '../../src/http2/server-stream.js';
 import { Session } from '../../src/http2/session.js';
@@ -32,17 +33,24 @@ let server: Server;
 let sessions: Session[];
 let streams: Taken[];
 let client: RawHttp2;
+let exceptions: unknown[];
+/** Streams of all sessions. */
+const streamsCountMax = 300;
 
 beforeEach(async () => {
   clock = new ManualClock();
   budget = new ByteBudget(2 * limits.wideStreamWindowBytes);
   sessions = [];
   streams = [];
+  exceptions = [];
+  const openStreams = new OpenStreams(streamsCountMax);
+  const onException = (error: unknown) => void exceptions.push(error);
   const onStream = (stream: ServerStream) => {
     const taken = Object.assign(stream, { received: '', state: 'open', closings: 0 }) as Taken;
     streams.push(taken);
     const listener: StreamListener = {
       data(piece) {
+        if (taken.headers[':path'] === '/throws') throw new Error('a defect');
         taken.received += piece.length > 100 ? '…' : piece;
         if (!taken.headers['x-held']) taken.taken(piece.length);
       },
@@ -59,7 +67,9 @@ beforeEach(async () => {
     stream.listen(listener);
   };
   server = createServer((socket) => {
-    sessions.push(new Session(socket, { clock, budget, settingsMilliseconds: 1000, onStream }));
+    sessions.push(
+      new Session(socket, { clock, budget, settingsMilliseconds: 1000, openStreams, onStream, onException }),
+    );
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   client = RawHttp2.open(portOf());
@@ -67,6 +77,7 @@ beforeEach(async () => {
 afterEach(() => {
   client.socket.destroy();
   server.close();
+  expect(exceptions).toEqual([]);
 });
 
 const portOf = () => (server.address() as AddressInfo).port;
@@ -434,5 +445,44 @@ describe('silence', () => {
     wait();
     await expect.poll(() => client.hasEnded).toBe(true);
     expect(streams[0]!.isClosed).toBe(true);
+  });
+});
+
+describe('containment', () => {
+  it('resets the stream whose listener throws, and no other', async () => {
+    client.send(request(1, { ':path': '/throws' }, 0), request(3, {}, 0), data(1, 'x'), data(3, 'y', endStream));
+    await isAnswered(3);
+    expect(client.resets).toEqual({ 1: errorCodes.internalError });
+    expect(exceptions.splice(0)).toMatchObject([{ message: 'a defect' }]);
+  });
+
+  it('refuses streams beyond the limit of all sessions, but lets each session have a few', async () => {
+    const held = (count: number) => Array.from({ length: count }, (_, at) => request(2 * at + 1, { ':path': '/held' }));
+    const others = [RawHttp2.open(portOf()), RawHttp2.open(portOf())];
+    for (const other of others) other.send(...held(streamsCountMax / 2));
+    await expect.poll(() => streams.length).toBe(streamsCountMax);
+    client.send(...held(limits.streamsPerSessionCountMin + 1));
+    await settled();
+    expect(client.resets).toEqual({ 5: errorCodes.refusedStream });
+    for (const other of others) other.socket.destroy();
+    await expect.poll(() => streams.filter(({ isClosed }) => isClosed).length).toBe(streamsCountMax);
+    client.send(request(7));
+    await isAnswered(7);
+  });
+
+  it('resets streams that wait for the peer in vain, though the connection is in use', async () => {
+    client.send(setting(settingNames.initialWindowSize, 2));
+    // The peer takes no response; does not end its request; waits for a response; takes its response slowly.
+    client.send(request(1), request(3, { ':path': '/held' }, 0), request(5, { ':path': '/held' }), request(7));
+    await settled();
+    streams[1]!.respond(head, true);
+    for (let check = 0; check < 2; check++) {
+      expect(client.resets).toEqual({});
+      clock.advance(limits.silentSessionMilliseconds);
+      client.send(frame(windowUpdate, 0, 7, numbers(1)));
+      await settled();
+      await settled();
+    }
+    expect(client.resets).toEqual({ 1: errorCodes.cancel, 3: errorCodes.noError });
   });
 });

@@ -8,19 +8,23 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { json } from 'node:stream/consumers';
+import { json, text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openGate } from '../../src/api/auth/gate.js';
 import { everybody } from '../../src/api/auth/principal.js';
+import { systemClock } from '../../src/base/clock.js';
 import { formatHash, hashHex } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config.js';
 import { FaceWorkers, type FaceWorkersParts } from '../../src/server/face-workers.js';
 import { newSharedNumbers } from '../../src/server/share-with-worker.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
+import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { seededRandom } from '../support/random.js';
+import { RawHttp2, request as rawRequest } from '../support/raw-http2.js';
 
 const random = seededRandom(11);
 const small = random.bytes(3000);
@@ -92,6 +96,16 @@ describe('workers', () => {
       expect(answer).toMatch(/^HTTP\/1\.1 200 /);
       expect(answer).not.toMatch(/transfer-encoding/i);
     }
+  });
+
+  it('pass on requests with headers that only make sense on their own connection', async () => {
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
+    socket.write('GET /api/v1/files HTTP/1.1\r\nHost: localhost\r\nTrailer: x\r\nConnection: close\r\n\r\n');
+    expect(await text(socket)).toMatch(/^HTTP\/1\.1 200 /);
+    const raw = RawHttp2.open(Number(new URL(server.url).port));
+    raw.send(rawRequest(1, { ':method': 'GET', ':path': '/healthz', 'http2-settings': 'AAMAAABk' }));
+    await expect.poll(() => raw.body(1).toString() || raw.resets[1]).toContain('serving');
+    raw.socket.destroy();
   });
 
   it('serve whole blobs or none while these are deleted and stored again', async () => {
@@ -260,6 +274,55 @@ describe('workers', () => {
   });
 });
 
+describe('a worker that dies', () => {
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'cairn-workers-'));
+    server = await startCairnServer(['--data', directory, '--workers', '1'], { ownProcess: true, env: mortalWorkers });
+  });
+  afterEach(async () => {
+    await server.stop('SIGKILL');
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  it('is replaced, logged and counted, and leaves no upload, hold or descriptor behind', async () => {
+    const file = random.bytes(32 << 20);
+    const { file_id: id } = await upload(file);
+    await ask(small, 'PUT', small);
+    const puts = () => counted('cairn_calls_total', 'method="PUT /blobs/{hash}"');
+    expect(await puts()).toBe(1);
+    // A download that the client does not take holds its file, and half an upload has a temporary file.
+    const download = await fetch(`${server.url}/api/v1/files/${id}`);
+    const unfinished = request(server.url + pathOf(file), { method: 'PUT' }).on('error', () => {});
+    unfinished.write(file.subarray(0, 1 << 20));
+    await expect.poll(() => readdir(join(directory, 'temp'))).toHaveLength(1);
+
+    const descriptors: number[] = [];
+    for (let round = 0; round < 3; round++) {
+      await killWorker(server.url);
+      const deaths = () => server.stderr().match(/"level":50.*a defect.*a worker has died/g);
+      await expect.poll(deaths, { interval: 5 }).toHaveLength(round + 1);
+      // This connection comes while the next worker starts.
+      expect(Buffer.from(await (await ask(small, 'GET')).arrayBuffer()).equals(small)).toBe(true);
+      if (process.platform === 'linux') descriptors.push((await readdir(`/proc/${server.child.pid}/fd`)).length);
+    }
+    // The count varies with the connections that are just closing.
+    if (descriptors.length > 0) expect(descriptors[2]! - descriptors[0]!).toBeLessThan(6);
+    await expect(download.arrayBuffer()).rejects.toThrow();
+    expect(await readdir(join(directory, 'temp'))).toEqual([]);
+    expect((await ask(large, 'PUT', large)).status).toBe(201);
+    expect([await counted('cairn_worker_deaths_total', ''), await puts()]).toEqual([3, 2]);
+
+    expect((await fetch(`${server.url}/api/v1/files/${id}`, { method: 'DELETE' })).status).toBe(200);
+    await expect
+      .poll(async () => {
+        await runCairn(['gc', '--server', server.url]);
+        return counted('cairn_store_blobs', '');
+      })
+      .toBe(2);
+    expect(await server.stop()).toBe(0);
+  });
+});
+
 describe('connections', () => {
   const open: Socket[] = [];
   beforeEach(async () => {
@@ -323,6 +386,8 @@ async function withParts(body: (parts: Omit<FaceWorkersParts, 'onFailure'>) => P
           copies: undefined,
         },
         tunnels: ['nowhere'],
+        logger: { error: () => {}, warn: () => {} },
+        clock: { ...systemClock, after: (_milliseconds, callback) => systemClock.after(0, callback) },
       });
     } finally {
       await store.close();
@@ -331,23 +396,44 @@ async function withParts(body: (parts: Omit<FaceWorkersParts, 'onFailure'>) => P
 }
 
 describe('a worker that fails', () => {
-  it('is reported once, and leaves nobody waiting', async () => {
+  it('leaves no request waiting, and ends the server only when no replacement starts', async () => {
     await withParts(async (given) => {
+      // Only the first thread starts.
       const script = `
         import { connect } from 'node:net';
         import { parentPort, workerData } from 'node:worker_threads';
+        if (Atomics.add(workerData.numbers.keyTurn, 0, 1) > 0) throw new Error('cannot start');
         connect(workerData.sockets);
         parentPort.postMessage([{ kind: 'tell', name: 'ready' }]);
-        parentPort.on('message', ([{ name }]) => { if (name === 'snapshot') throw new Error('out of luck'); });`;
+        parentPort.on('message', (messages) => {
+          if (messages.some(({ name }) => name === 'snapshot')) throw new Error('a defect');
+        });`;
       const failures: Error[] = [];
-      const parts: FaceWorkersParts = {
+      const workers = await FaceWorkers.start({
         ...given,
         script: new URL(`data:text/javascript,${encodeURIComponent(script)}`),
         onFailure: (error) => failures.push(error),
-      };
-      const workers = await FaceWorkers.start(parts);
-      await expect(workers.snapshots()).rejects.toMatchObject({ code: 'unavailable' });
-      expect(failures.map(({ message }) => message)).toEqual(['out of luck']);
+      });
+      expect((await workers.snapshots()).flat()).toEqual([]);
+      await expect.poll(() => failures.map(({ message }) => message)).toEqual(['cannot start']);
+      expect([workers.deathsCount, given.sharing.numbers.keyTurn[0]]).toEqual([1, 1 + limits.workerStartsCountMax]);
+    });
+  });
+
+  it('gives back its share of the budgets', async () => {
+    await withParts(async (given) => {
+      const script = `
+        import { parentPort, workerData } from 'node:worker_threads';
+        for (const name of ['budgetBytes', 'messageBytes']) {
+          workerData.numbers[name][0] += 1000;
+          workerData.shares[name][0] += 1000;
+        }
+        throw new Error('a defect');`;
+      const { budgetBytes, messageBytes } = given.sharing.numbers;
+      budgetBytes[0] = 7;
+      const url = new URL(`data:text/javascript,${encodeURIComponent(script)}`);
+      await expect(FaceWorkers.start({ ...given, script: url, onFailure: () => {} })).rejects.toThrow('a defect');
+      expect([budgetBytes[0], messageBytes[0]]).toEqual([7, 0]);
     });
   });
 

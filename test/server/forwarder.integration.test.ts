@@ -8,9 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
-import { systemClock } from '../../src/base/clock.js';
 import { Forwarder } from '../../src/server/forwarder.js';
 import { listenForTunnels } from '../../src/server/tunnel.js';
+import { portParts } from '../support/stream-memory.js';
 
 interface Worker {
   /** Asks the worker, and resolves when the answer has begun. */
@@ -20,7 +20,7 @@ interface Worker {
 async function throughWorker(owner: Server, work: (worker: Worker) => Promise<void>): Promise<void> {
   const data = await mkdtemp(join(tmpdir(), 'cairn-forwarder-'));
   const tunnels = await listenForTunnels(data, [(socket) => owner.emit('connection', socket)]);
-  const forwarder = new Forwarder(tunnels.paths[0]!, systemClock, 100);
+  const forwarder = new Forwarder({ ...portParts(), path: tunnels.paths[0]!, idleMilliseconds: 100 });
   const worker = createServer((request, response) => forwarder.request(request, response)).listen(0, '127.0.0.1');
   await once(worker, 'listening');
   const { port } = worker.address() as AddressInfo;

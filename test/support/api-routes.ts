@@ -10,7 +10,7 @@ import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { MemoryStore } from '../../src/cas/memory-store.js';
 import { Outboards } from '../../src/cas/outboards/outboards.js';
-import { streamMemory } from './stream-memory.js';
+import { portParts, streamMemory } from './stream-memory.js';
 
 export interface ServedRoutes {
   readonly url: string;
@@ -38,7 +38,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
     nextCallId: () => 'id',
     onCall: (call) => calls.push(call),
   });
-  const port = createPort({ handler: face.handler, ...streamMemory() });
+  const port = createPort({ handler: face.handler, ...portParts() });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
   return {
     url: `http://127.0.0.1:${number}`,

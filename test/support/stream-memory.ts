@@ -1,14 +1,35 @@
-// The budget and the clock that limit how much memory bodies take while they are transferred.
+// The budgets and the clock that limit how much memory requests take, and what else a bare port needs.
 
+import { AnonymousRequests } from '../../src/api/auth/anonymous-requests.js';
+import type { Logger } from '../../src/api/logger.js';
 import { ByteBudget } from '../../src/base/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { limits } from '../../src/base/limits.js';
 
 export interface StreamMemory {
   readonly budget: ByteBudget;
+  readonly messageBudget: ByteBudget;
+  readonly anonymous: AnonymousRequests;
   readonly clock: Clock;
 }
 
 export function streamMemory(given: Partial<StreamMemory> = {}): StreamMemory {
-  return { budget: new ByteBudget(limits.streamBudgetBytes), clock: systemClock, ...given };
+  return {
+    budget: new ByteBudget(limits.streamBudgetBytes),
+    messageBudget: new ByteBudget(limits.messageBudgetBytes),
+    anonymous: new AnonymousRequests(),
+    clock: systemClock,
+    ...given,
+  };
+}
+
+/** Fails the test run: a server would only log the exception, and the test would not notice. */
+export function rethrow(error: unknown): void {
+  queueMicrotask(() => {
+    throw error;
+  });
+}
+
+export function portParts(): StreamMemory & { readonly logger: Logger } {
+  return { ...streamMemory(), logger: { error: (fields) => rethrow((fields as { err: unknown }).err), warn() {} } };
 }

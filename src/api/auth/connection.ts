@@ -42,3 +42,10 @@ function certificateName(socket: PeerSocket): string | undefined {
   // A certificate with several common names names nobody.
   return typeof names === 'string' ? names : undefined;
 }
+
+/** IPv6 addresses count by their /64, all of which belongs to one home or machine. */
+export function addressKey(address: string): string {
+  if (!ipaddr.isValid(address)) return '';
+  const parsed = ipaddr.process(address);
+  return parsed.kind() === 'ipv6' ? parsed.toNormalizedString().split(':').slice(0, 4).join(':') : parsed.toString();
+}

@@ -4,11 +4,11 @@
 // Memory is bounded: buckets that are full again are forgotten, then the oldest. The failures of others do
 // not lock out an address that has logged in to the account before: otherwise anybody could lock out anybody.
 
-import ipaddr from 'ipaddr.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { isAccountName } from './account-records.js';
+import { addressKey } from './connection.js';
 
 /** The end of a password check. `undecided`: the server could not check the password. */
 export type CheckOutcome = 'succeeded' | 'failed' | 'undecided';
@@ -124,11 +124,4 @@ export class FailedLogins {
     }
     this.#familiar.add(pair);
   }
-}
-
-/** IPv6 addresses count by their /64, all of which belongs to one home or machine. */
-function addressKey(address: string): string {
-  if (!ipaddr.isValid(address)) return '';
-  const parsed = ipaddr.process(address);
-  return parsed.kind() === 'ipv6' ? parsed.toNormalizedString().split(':').slice(0, 4).join(':') : parsed.toString();
 }

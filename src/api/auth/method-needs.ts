@@ -153,6 +153,11 @@ export function needOfMethod(method: string): Need {
   return need;
 }
 
+/** Whether callers without credentials may call this method. */
+export function isPublicMethod(method: string): boolean {
+  return ofMethods.get(method) === 'public';
+}
+
 function service<S extends DescService>(descriptor: S, needs: Readonly<Record<keyof S['method'], Need>>) {
   return descriptor.methods.map(
     ({ localName, name }) => [`${descriptor.typeName}/${name}`, needs[localName as keyof S['method']]] as const,

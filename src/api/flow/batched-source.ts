@@ -45,11 +45,6 @@ export class BatchedSource implements AsyncIterator<Uint8Array, undefined> {
     return this;
   }
 
-  /** Whether the store waits for bytes that have not come yet. */
-  get isWaiting(): boolean {
-    return this.#question !== undefined;
-  }
-
   next(): Promise<Step> {
     if (this.#hasLeft) return this.failure === undefined ? Promise.resolve(done) : Promise.reject(this.failure);
     return new Promise((resolve, reject) => {

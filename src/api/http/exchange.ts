@@ -18,6 +18,8 @@ export interface ExchangeParts {
   readonly clock: Clock;
   /** Memory that bodies may take beyond what each has from the start. */
   readonly budget: ByteBudget;
+  /** Memory for bodies that have to be whole, shared with the messages of RPCs. */
+  readonly messageBudget: ByteBudget;
 }
 
 export class Exchange {
@@ -29,6 +31,8 @@ export class Exchange {
   bytesOut = 0;
   /** Name of the account that makes the request, once it is known. */
   account = '';
+  /** How long a read of the body waits for the client. */
+  silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
   /** The outcome, for the log: the code of the first failure. */
   code: ErrorCode | 'ok' = 'ok';
   /** The cause, when it was this server's fault. */

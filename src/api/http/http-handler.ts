@@ -2,12 +2,18 @@
 // one record for the observer, also when the client went away or the handler failed.
 
 import type { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
+import type { Connection } from '../auth/connection.js';
 import type { Gate } from '../auth/gate.js';
+import { nobody } from '../auth/principal.js';
 import type { CallObserver } from '../call-log.js';
 import type { Logger } from '../logger.js';
+import { failResponse } from '../port/contained.js';
 import type { GetListener } from '../port/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../port/request-listener.js';
 import { connectionOfRequest } from '../rpc/peer.js';
+import type { Answer } from './answer.js';
 import { Exchange, type ExchangeParts } from './exchange.js';
 import { answerPlainGet } from './plain-get.js';
 import { type Found, type Route, Router } from './router.js';
@@ -19,6 +25,8 @@ import { answerSmallGet, asksForAll } from './small-get.js';
 export interface HttpParts extends ExchangeParts, RoutesParts {
   /** Asked about every request before its body is read. */
   readonly gate: Gate;
+  /** Counts the requests of callers without valid credentials. */
+  readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
   /** Routes of the file API and of the pages that people read, where they are served. */
   readonly apiRoutes?: readonly Route[] | undefined;
@@ -41,10 +49,14 @@ export function httpFace(parts: HttpParts): HttpFace {
   const router: Router = new Router([...routes(parts), saveRoute({ ...parts, find }), ...(parts.apiRoutes ?? [])]);
   const underWay = new Set<Promise<void>>();
 
-  function run(exchange: Exchange, peer: string, { name, handle }: Pick<Found, 'name' | 'handle'>): void {
+  function run(
+    exchange: Exchange,
+    { peer, address }: Connection,
+    { name, handle }: Pick<Found, 'name' | 'handle'>,
+  ): void {
     const started = parts.clock.monotonic();
     const id = parts.nextCallId();
-    const call = ended(exchange, handle).then(() => {
+    const call = ended(parts, exchange, address, handle).then(() => {
       underWay.delete(call);
       const { account, code, bytesIn, bytesOut, fault } = exchange;
       if (fault !== undefined) parts.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
@@ -60,9 +72,8 @@ export function httpFace(parts: HttpParts): HttpFace {
       answer(get, socket) {
         const answering = answerPlainGet(parts, get, socket);
         if (typeof answering === 'boolean') return answering;
-        const call = answering.then(() => {
-          underWay.delete(call);
-        });
+        const forget = () => void underWay.delete(call);
+        const call: Promise<void> = answering.then(forget, forget);
         underWay.add(call);
         return answering;
       },
@@ -77,20 +88,29 @@ export function httpFace(parts: HttpParts): HttpFace {
       );
       if (describeError !== undefined) exchange.describeError = describeError;
       const connection = connectionOfRequest(request);
-      run(exchange, connection.peer, {
+      run(exchange, connection, {
         name,
         async handle() {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
           const admitted = parts.gate.admit({ authorization, address, certificateName }, need);
-          exchange.admitted(parts.gate, admitted instanceof Promise ? await admitted : admitted, need);
-          return handle(exchange);
+          const principal = admitted instanceof Promise ? await admitted : admitted;
+          exchange.admitted(parts.gate, principal, need);
+          if (principal !== nobody) return handle(exchange);
+          // A public route may find credentials in the body. If it does not, `ended` counts the request again.
+          exchange.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
+          const leave = parts.anonymous.enterUntilClosed(address, response);
+          try {
+            return await handle(exchange);
+          } finally {
+            leave();
+          }
         },
       });
     },
     refuse(request, response, error) {
       const exchange = new Exchange(request, response, parts);
-      run(exchange, connectionOfRequest(request).peer, {
+      run(exchange, connectionOfRequest(request), {
         name: 'refused',
         handle() {
           throw error;
@@ -103,12 +123,26 @@ export function httpFace(parts: HttpParts): HttpFace {
   };
 }
 
-/** Resolves when the call was answered, and nothing more can be sent. */
-async function ended(exchange: Exchange, handle: Found['handle']): Promise<void> {
+/** Resolves when the call was answered, and nothing more can be sent. Never rejects. */
+async function ended(parts: HttpParts, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
+  const { request, response } = exchange;
   try {
-    await sendAnswer(exchange, await handle(exchange));
+    let answer: Answer;
+    try {
+      answer = await handle(exchange);
+    } finally {
+      if (exchange.account === '' && !parts.gate.isOpen()) {
+        markAnonymous(request, response);
+        parts.anonymous.enterUntilClosed(address, response);
+      }
+    }
+    await sendAnswer(exchange, answer);
   } catch (error) {
-    exchange.answerError(error);
+    try {
+      exchange.answerError(error);
+    } catch (unsent) {
+      failResponse(parts.logger, response, unsent);
+    }
   }
   await exchange.whenClosed;
 }

@@ -36,6 +36,8 @@ export interface MetricsParts {
     readonly freeBytes?: (() => Promise<number>) | undefined;
     /** Unknown transport tokens that were presented and ignored since the start. */
     ignoredTokens(): number;
+    /** Worker threads that have died since the start. */
+    workerDeaths(): number;
     /** What the other threads have counted, to be added. */
     others?(): Promise<readonly Snapshot[]>;
   };
@@ -49,6 +51,12 @@ export function connectionsIn(snapshots: readonly Snapshot[]): number {
   const gauges = snapshots.flat().filter(({ name }) => name === connectionsName);
   const values = gauges.flatMap((gauge) => (gauge as MetricObjectWithValues<MetricValue<string>>).values);
   return values.reduce((sum, { value }) => sum + value, 0);
+}
+
+/** The counters and histograms of these snapshots added up, without the gauges. */
+export async function sumOfCounters(snapshots: readonly Snapshot[]): Promise<Snapshot> {
+  const counters = snapshots.map((snapshot) => snapshot.filter(({ type }) => String(type) !== 'gauge'));
+  return AggregatorRegistry.aggregate(counters).getMetricsAsJSON();
 }
 
 /** What somebody looked for under a key that a build tool has chosen. */
@@ -129,6 +137,15 @@ export function createMetrics({ connections, once }: MetricsParts): Metrics {
       const missing = 'Objects that the metadata names, and that are not in the bucket.';
       gauge('cairn_bucket_missing_objects', missing, () => difference().missing);
     }
+    new Counter({
+      name: 'cairn_worker_deaths_total',
+      help: 'Worker threads that died and had to be replaced.',
+      registers,
+      collect() {
+        this.reset();
+        this.inc(once.workerDeaths());
+      },
+    });
     const ignored = 'Unknown transport tokens that were presented and ignored.';
     gauge('cairn_transport_tokens_ignored', ignored, () => once.ignoredTokens());
   }

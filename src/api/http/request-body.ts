@@ -23,7 +23,7 @@ export function declaredBytes(exchange: Exchange): number | undefined {
 /** The body, as it comes, with no longer silence than this. Tells a client that waits for `100 Continue` to begin. */
 export async function* readBody(
   exchange: Exchange,
-  silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax,
+  silentMillisecondsMax: number = exchange.silentMillisecondsMax,
 ): AsyncGenerator<Uint8Array> {
   const { request, response } = exchange;
   if (exchange.expectsContinue) response.writeContinue();

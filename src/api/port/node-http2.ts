@@ -17,10 +17,12 @@ const resetsAllowed = {
   streamResetRate: limits.streamResetsUntoldCountMax,
 };
 
-export function nodeHttp2({ clock, settingsMilliseconds, onStream }: Http2EndParts): Http2End {
+export function nodeHttp2(parts: Http2EndParts): Http2End {
+  const { clock, settingsMilliseconds, openStreams, onStream, onException } = parts;
   const sockets = new WeakMap<ServerHttp2Session, Socket>();
   const sessions = new Set<ServerHttp2Session>();
   const resets = new WeakMap<ServerHttp2Session, number>();
+  const streamCounts = new WeakMap<ServerHttp2Session, number>();
   let isDraining = false;
   const server = createServer({
     ...resetsAllowed,
@@ -50,12 +52,20 @@ export function nodeHttp2({ clock, settingsMilliseconds, onStream }: Http2EndPar
     const session = stream.session as ServerHttp2Session | undefined;
     const socket = session && sockets.get(session);
     if (session === undefined || socket === undefined) return;
+    const ownCount = streamCounts.get(session) ?? 0;
+    if (!openStreams.open(ownCount)) {
+      stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      return;
+    }
+    streamCounts.set(session, ownCount + 1);
     stream.on('close', () => {
+      openStreams.close();
+      streamCounts.set(session, streamCounts.get(session)! - 1);
       const count = (resets.get(session) ?? 0) + (wasCutOff(stream) ? 1 : 0);
       resets.set(session, count);
       if (count === limits.streamResetsCountMax && !session.closed) session.close();
     });
-    onStream(new NodeStream(stream, headers, socket));
+    onStream(new NodeStream(stream, headers, socket, onException));
   });
   return {
     serve(socket) {
@@ -77,6 +87,7 @@ function wasCutOff({ rstCode, aborted }: ServerHttp2Stream): boolean {
 class NodeStream implements ServerStream {
   isAnswered = false;
   readonly #stream: ServerHttp2Stream;
+  readonly #onException: (error: unknown) => void;
   /** Bytes that were handed out and not taken. */
   #heldBytes = 0;
 
@@ -84,7 +95,9 @@ class NodeStream implements ServerStream {
     stream: ServerHttp2Stream,
     readonly headers: RequestHeaders,
     readonly socket: Socket,
+    onException: (error: unknown) => void,
   ) {
+    this.#onException = onException;
     this.#stream = stream;
   }
 
@@ -95,19 +108,28 @@ class NodeStream implements ServerStream {
   listen({ data, end, closed }: StreamListener): void {
     let hasClosed = false;
     const close = () => {
-      if (!hasClosed) closed();
+      if (!hasClosed) this.#contained(closed);
       hasClosed = true;
     };
     this.#stream.on('data', (piece: Buffer) => {
       this.#heldBytes += piece.length;
-      data(piece);
+      this.#contained(() => data(piece));
       if (this.#heldBytes > 0) this.#stream.pause();
     });
     this.#stream.on('end', () => {
-      if (!wasCutOff(this.#stream)) end();
+      if (!wasCutOff(this.#stream)) this.#contained(end);
     });
     // `aborted` tells at once that the caller has gone; `close` comes in any case.
     this.#stream.on('aborted', close).on('close', close);
+  }
+
+  #contained(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#onException(error);
+      this.reset(errorCodes.internalError);
+    }
   }
 
   taken(bytes: number): void {
@@ -137,7 +159,7 @@ class NodeStream implements ServerStream {
     };
     this.#stream.once('wantTrailers', () => {
       this.isAnswered = true;
-      this.#stream.sendTrailers(mutable(trailers?.fields ?? {}));
+      this.#contained(() => this.#stream.sendTrailers(mutable(trailers?.fields ?? {})));
       step();
     });
     this.#stream.once('finish', step).end();

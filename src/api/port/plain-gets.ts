@@ -24,8 +24,10 @@ export interface GetListener {
 
 const requestLine = /^GET \/blobs\/([0-9a-f]{64}) HTTP\/1\.1\r\n/;
 const requestLineLength = `GET /blobs/${'0'.repeat(64)} HTTP/1.1\r\n`.length;
-/** With at most 15 digits, so that a number holds each position exactly. */
-const rangeLine = /^range: ?bytes=(\d{1,15})-(\d{1,15})\r\n/im;
+/**
+ * A whole line that is not the last: the last is the blank one. With at most 15 digits, so that a number holds each position exactly.
+ */
+const rangeLine = /(?<=^|\r\n)range: ?bytes=(\d{1,15})-(\d{1,15})\r\n(?!$)/i;
 /** Lines that all servers and proxies read alike, and nothing behind them. */
 const headerLines = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t\x20-\x7e]*\r\n)+\r\n$/;
 /** With one of them more may follow, or the answer begins otherwise. */
@@ -34,20 +36,34 @@ const otherFraming = ['content-length', 'transfer-encoding', 'expect', 'upgrade'
 export class PlainGets {
   readonly #listener: GetListener;
   readonly #handOver: (socket: Socket) => void;
+  readonly #onException: (error: unknown) => void;
   readonly #sockets = new Set<Socket>();
   /** Those whose client waits for an answer. */
   readonly #busy = new Set<Socket>();
   #isDraining = false;
 
-  /** `handOver` gets sockets with all that was not answered. */
-  constructor(listener: GetListener, handOver: (socket: Socket) => void) {
+  /** `handOver` gets sockets with all that was not answered. `onException` gets what the listener throws, which closes that connection. */
+  constructor(listener: GetListener, handOver: (socket: Socket) => void, onException: (error: unknown) => void) {
+    this.#onException = onException;
     this.#listener = listener;
     this.#handOver = handOver;
   }
 
   serve(socket: Socket): void {
     let admitted: string | undefined;
+    const fail = (error: unknown) => {
+      this.#onException(error);
+      this.#busy.delete(socket);
+      socket.destroy();
+    };
     const onData = (piece: Buffer) => {
+      try {
+        take(piece);
+      } catch (error) {
+        fail(error);
+      }
+    };
+    const take = (piece: Buffer) => {
       if (this.#busy.has(socket)) return;
       const text = piece.toString('latin1');
       const hex = requestLine.exec(text)?.[1];
@@ -63,7 +79,7 @@ export class PlainGets {
       if (answering === true) return;
       giveBack(piece);
       if (answering === false) leave();
-      else void answerSoon(piece, answering);
+      else answerSoon(piece, answering).catch(fail);
     };
     const giveBack = (piece: Buffer) => {
       socket.pause();

@@ -11,14 +11,17 @@ import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import { OpenStreams } from '../../http2/open-streams.js';
+import type { Logger } from '../logger.js';
 import { lmofMagic } from '../tcp/header.js';
+import { failResponse, failStream, logException } from './contained.js';
 import { ownHttp2 } from './http2-end.js';
 import { requestOf } from './http2-request.js';
 import { createListener, type Listener } from './listener.js';
 import { nodeHttp2 } from './node-http2.js';
 import { PatientResponse } from './patient-response.js';
 import { PlainGets } from './plain-gets.js';
-import type { RequestListeners } from './request-listener.js';
+import type { RequestListener, RequestListeners } from './request-listener.js';
 import type { TlsEnd } from './tls-end.js';
 
 /** A connection that is not HTTP. */
@@ -42,6 +45,8 @@ export interface PortParts {
   /** Undefined on a port without TLS. */
   readonly tls?: TlsEnd | undefined;
   readonly clock: Clock;
+  /** Gets the exceptions that escape the handlers. */
+  readonly logger: Logger;
   /** Grants the memory for wide windows of HTTP/2. */
   readonly budget: ByteBudget;
   /** Who speaks HTTP/2: `own` (the default), or Node. */
@@ -112,7 +117,7 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
   socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
 }
 
-function createInnerHttp1(parts: PortParts): Http1Server {
+function createInnerHttp1(parts: PortParts, handler: RequestListener): Http1Server {
   const server = createHttp1Server(
     {
       ServerResponse: PatientResponse,
@@ -122,28 +127,43 @@ function createInnerHttp1(parts: PortParts): Http1Server {
       connectionsCheckingInterval: Math.min(parts.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
       keepAliveTimeout: limits.idleConnectionMillisecondsMax,
     },
-    parts.handler,
+    handler,
   );
-  server.on('checkContinue', parts.handler);
+  server.on('checkContinue', handler);
   // A server that never listens enforces no timeouts and closes no idle connections, unless this event says that it listens.
   server.emit('listening');
   return server;
 }
 
 export function createPort(parts: PortParts): Port {
-  const http1 = createInnerHttp1(parts);
+  const { logger } = parts;
+  const handler: RequestListener = (request, response) => {
+    try {
+      parts.handler(request, response);
+    } catch (error) {
+      failResponse(logger, response, error);
+    }
+  };
+  const onException = (error: unknown) => logException(logger, error);
+  const http1 = createInnerHttp1(parts, handler);
   const milliseconds = parts.firstBytesMilliseconds ?? limits.firstBytesMillisecondsMax;
   const http2 = (parts.http2 === 'node' ? nodeHttp2 : ownHttp2)({
     clock: parts.clock,
     budget: parts.budget,
     settingsMilliseconds: milliseconds,
+    openStreams: new OpenStreams(),
+    onException,
     onStream(stream) {
-      if (parts.streams?.(stream)) return;
-      const { request, response } = requestOf(stream);
-      parts.handler(request, response);
+      try {
+        if (parts.streams?.(stream)) return;
+        const { request, response } = requestOf(stream);
+        handler(request, response);
+      } catch (error) {
+        failStream(logger, stream, error);
+      }
     },
   });
-  const gets = parts.gets && new PlainGets(parts.gets, (socket) => http1.emit('connection', socket));
+  const gets = parts.gets && new PlainGets(parts.gets, (socket) => http1.emit('connection', socket), onException);
   const sockets = new Set<Socket>();
   /** Sockets whose protocol is not known yet. */
   const strangers = new Set<Socket>();

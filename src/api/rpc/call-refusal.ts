@@ -4,7 +4,7 @@
 import { Code, ConnectError } from '@connectrpc/connect';
 import { errorToJsonBytes } from '@connectrpc/connect/protocol-connect';
 import { errorCode } from '../../base/errors.js';
-import { asConnectError, httpStatus } from '../error-map.js';
+import { asConnectError, httpStatus, shortened } from '../error-map.js';
 import { streamingProtocol } from './lane/protocols.js';
 import { binaryTypeOf } from './web-text.js';
 
@@ -23,7 +23,7 @@ export function callRefusal(path: string, contentType: string | undefined, error
   if (contentType === undefined || !methodPath.test(path) || !callType.test(contentType)) return undefined;
   const told =
     errorCode(error) === 'not_found'
-      ? new ConnectError(`there is no method ${path.slice(1)} here`, Code.Unimplemented)
+      ? new ConnectError(shortened(`there is no method ${path.slice(1)} here`), Code.Unimplemented)
       : asConnectError(error);
   const protocol = streamingProtocol(contentType);
   if (protocol === undefined) {

@@ -2,13 +2,15 @@
 // printable ASCII, are percent-encoded. The library that writes our trailers encodes as URLs do, a slash as `%2F`, and grpc-js
 // would show it like that.
 
+import { shortened } from '../error-map.js';
+
 const header = 'grpc-message';
 
 /** Corrects the trailers of gRPC in place. Those of gRPC-Web need no correction: its clients decode as URLs do. */
 export function withPlainMessage(trailers: Headers): Headers {
   const message = trailers.get(header);
   if (message !== null) {
-    trailers.set(header, decodeURIComponent(message).replace(/[^ -$&-~]+/gu, encodeURIComponent));
+    trailers.set(header, shortened(decodeURIComponent(message)).replace(/[^ -$&-~]+/gu, encodeURIComponent));
   }
   return trailers;
 }

@@ -1,13 +1,10 @@
-// The bytes of a request on their way to a handler. They are counted. When a handler stops reading early, the rest stays on the
+// The bytes of a request on their way to a handler. They are counted, and a read fails when its caller stalls. When a handler stops reading early, the rest stays on the
 // connection, since destroying the request would destroy its answer, too. After the answer the rest is read and thrown away for
 // a while, so that the answer arrives and the connection can be used again.
 
-import { Code, ConnectError } from '@connectrpc/connect';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { publicMessage } from '../error-map.js';
-import { cutOff } from '../flow/cut-off.js';
-import type { HeldBytes } from '../flow/held-bytes.js';
+import { callerStalled, cutOff } from '../flow/cut-off.js';
 import { endRequest, linger, lingerOver } from '../flow/linger.js';
 import type { NodeRequest } from '../port/request-listener.js';
 
@@ -17,24 +14,27 @@ const refusedStatus = 400;
 export interface RequestBodyParts {
   readonly request: NodeRequest;
   readonly source: AsyncIterable<Uint8Array>;
-  /** Counts the bytes of a body that is one message, and so has to be whole. */
-  readonly held?: HeldBytes | undefined;
+  readonly clock: Clock;
 }
 
 export class RequestBody implements AsyncIterable<Uint8Array> {
   /** Bytes handed out so far. */
   bytes = 0;
+  /** How long a read waits for the caller. */
+  silentMillisecondsMax: number = limits.stalledBodyMillisecondsMax;
+  /** While this is set, a read waits without a limit. */
+  mayBeIdle = false;
   readonly #request: NodeRequest;
   readonly #source: AsyncIterable<Uint8Array>;
-  #held: HeldBytes | undefined;
+  readonly #clock: Clock;
   #iterator: AsyncIterator<Uint8Array> | undefined;
   #ended = false;
   #refusal: Error | undefined;
 
-  constructor({ request, source, held }: RequestBodyParts) {
+  constructor({ request, source, clock }: RequestBodyParts) {
     this.#request = request;
     this.#source = source;
-    this.#held = held;
+    this.#clock = clock;
   }
 
   /** Has every read fail with this error until `drain` is called. */
@@ -44,7 +44,14 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
 
   /** The iterator has no `return`, so a reader that ends early leaves the rest on the connection. */
   [Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
-    return { next: () => this.#next() };
+    return { next: () => (this.mayBeIdle ? this.#next() : this.#nextInTime()) };
+  }
+
+  #nextInTime(): Promise<IteratorResult<Uint8Array>> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#clock.after(this.silentMillisecondsMax, () => reject(callerStalled()));
+      this.#next().finally(cancel).then(resolve, reject);
+    });
   }
 
   async #next(): Promise<IteratorResult<Uint8Array>> {
@@ -57,26 +64,14 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
       this.#ended = true;
       throw cutOff(error);
     }
-    if (!step.done) {
-      this.bytes += step.value.length;
-      this.#hold(step.value.length);
-    } else this.#ended = true;
+    if (step.done) this.#ended = true;
+    else this.bytes += step.value.length;
     return step;
   }
 
-  /** `resource_exhausted` when all RPCs together hold too much: a ConnectError, since no method sees it and translates it. */
-  #hold(bytes: number): void {
-    if (this.#held === undefined || this.bytes <= limits.laneHeldBytesMax) return;
-    try {
-      this.#held.take(bytes);
-    } catch (error) {
-      this.#held = undefined;
-      throw new ConnectError(publicMessage(error), Code.ResourceExhausted);
-    }
-  }
-
   /** Reads and throws away the rest. Ends the request when that exceeds the bounds of `linger`. */
-  async drain(clock: Clock): Promise<void> {
+  async drain(): Promise<void> {
+    const clock = this.#clock;
     this.#refusal = undefined;
     if (this.#ended) return;
     if (this.#iterator === undefined) {

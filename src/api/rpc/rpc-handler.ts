@@ -2,7 +2,7 @@
 // header end the process, destroys requests that are answered early, and writes to the console.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createConnectRouter, createContextValues } from '@connectrpc/connect';
+import { Code, ConnectError, createConnectRouter, createContextValues } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
 import {
   compressionGzip,
@@ -10,24 +10,27 @@ import {
   universalResponseToNodeResponse,
 } from '@connectrpc/connect-node';
 import { limits } from '../../base/limits.js';
+import { markAnonymous } from '../auth/anonymous-requests.js';
 import { challenge } from '../auth/challenge.js';
 import { needOfMethod } from '../auth/method-needs.js';
-import type { Principal } from '../auth/principal.js';
+import { nobody, type Principal } from '../auth/principal.js';
 import { HeldBytes } from '../flow/held-bytes.js';
+import { failResponse } from '../port/contained.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../port/request-listener.js';
 import { refusalOf } from './call-ending.js';
 import { callInterceptor } from './call-interceptor.js';
 import { callRecorder } from './call-recorder.js';
-import { type CallState, callerKey, callStateKey, principalKey } from './call-state.js';
+import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call-state.js';
 import { withPlainMessage } from './grpc-message.js';
 import type { Lane } from './lane/lane.js';
+import { MessageCost, messageLimitsOf } from './message-limits.js';
 import { connectionOfRequest, sessionOf } from './peer.js';
 import { RequestBody } from './request-body.js';
 import { mendHeader } from './request-header.js';
 import { type CallRecord, nodeRequestKey, type RpcParts } from './rpc-parts.js';
 import { rpcRoutes } from './rpc-routes.js';
 import { decodeText, encodeText, textAnswerType } from './web-text.js';
-import { wholeBody, wholeMessages } from './whole-messages.js';
+import { wholeMessages } from './whole-messages.js';
 
 /** Larger than any answer, so that none is compressed. Routes whose answers shrink well set a lower bound. */
 const compressNothing = 0xffff_ffff;
@@ -45,8 +48,6 @@ export function rpcHandler(
   const router = createConnectRouter({
     acceptCompression: [compressionGzip],
     compressMinBytes: compressNothing,
-    readMaxBytes: limits.requestMessageBytesMax,
-    writeMaxBytes: limits.answerBytesMax,
     maxTimeoutMs: limits.callMillisecondsMax,
     shutdownSignal: parts.shutdown,
     interceptors: [callInterceptor(parts)],
@@ -60,12 +61,12 @@ export function rpcHandler(
       return;
     }
     const answerOnLane = lane?.matchRequest(request, response);
-    if (answerOnLane === undefined) void answer(parts, handler, request, response);
+    if (answerOnLane === undefined)
+      answer(parts, handler, request, response).catch((error) => failResponse(parts.logger, response, error));
     else answerOnLane();
   };
 }
 
-/** Never rejects. */
 async function answer(
   parts: RpcParts,
   handler: UniversalHandler,
@@ -95,8 +96,12 @@ async function answer(
   }
   const { isText } = mendHeader(received.header);
   const source = received.body as AsyncIterable<Uint8Array>;
-  const isWhole = handler.method.methodKind === 'unary';
-  const body = new RequestBody({ request, source, held: isWhole ? held : undefined });
+  const body = new RequestBody({ request, source, clock: parts.clock });
+  const countAnonymous = () => {
+    body.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
+    markAnonymous(request, response);
+    parts.anonymous.enterUntilClosed(connection.address, response);
+  };
   let bytesOut = 0;
   let cancelWatch = () => {};
   /** Breaks the answer off if its caller does not take what it was sent in time. */
@@ -108,7 +113,7 @@ async function answer(
     held.release();
     record(response.writableEnded, body.bytes, bytesOut);
   });
-  response.once('finish', () => void body.drain(parts.clock));
+  response.once('finish', () => void body.drain());
   try {
     const caller = { authorization: request.headers.authorization, ...connection };
     values.set(callerKey, caller);
@@ -116,15 +121,25 @@ async function answer(
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
     values.set(principalKey, principal);
-    if (!isWhole && !received.signal.aborted) endWhenRevoked(parts, call, principal, response);
+    if (principal === nobody) countAnonymous();
+    if (handler.method.methodKind !== 'unary' && !received.signal.aborted) endWhenRevoked(parts, call, principal, response);
     if (request.headers.expect !== undefined) response.writeContinue();
   } catch (error) {
     call.refusal = refusalOf(parts, call, error, received.signal);
     body.refuse(call.refusal);
+    if (call.refusal.code !== Code.PermissionDenied) countAnonymous();
   }
   try {
-    const plain = isText ? decodeText(body) : body;
-    const answered = await handler({ ...received, body: isWhole ? wholeBody(plain) : wholeMessages(plain, held) });
+    const messages = wholeMessages({
+      pieces: isText ? decodeText(body) : body,
+      method: handler.method,
+      header: received.header,
+      cost: new MessageCost(messageLimitsOf(call.method), held),
+      onRead(isInsideMessage) {
+        body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isInsideMessage;
+      },
+    });
+    const answered = await handler({ ...received, body: noteFailure(call, messages) });
     if (isText) answered.header?.set('content-type', textAnswerType);
     if (answered.status === 401) response.setHeader(...challenge);
     if (answered.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
@@ -159,6 +174,16 @@ async function answer(
 function endWhenRevoked({ accounts }: RpcParts, call: CallState, principal: Principal, response: NodeResponse): void {
   const stop = accounts?.accounts.gate.watch(principal, needOfMethod(call.method), () => response.destroy());
   if (stop !== undefined) response.once('close', stop);
+}
+
+/** A request that is refused before its method runs does not pass the interceptor, which notes the code of all others. */
+async function* noteFailure(call: CallState, messages: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* messages;
+  } catch (error) {
+    call.code ??= codeName(ConnectError.from(error).code);
+    throw error;
+  }
 }
 
 /** Connect takes ours for requests and responses of HTTP/1.1, of which they have all that it uses. */

@@ -13,6 +13,7 @@ import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { TreeNames } from '../../named-tree/tree-names.js';
 import type { LiveStreams } from '../../stream/live-streams.js';
+import type { AnonymousRequests } from '../auth/anonymous-requests.js';
 import type { Caller } from '../auth/credentials.js';
 import type { Principal } from '../auth/principal.js';
 import type { GatewayParts, GatewayReading } from '../gateway/gateway-parts.js';
@@ -119,6 +120,8 @@ export interface RpcParts {
   readonly budget: ByteBudget;
   /** Memory for messages that have to be whole, of all calls together. When it is used up, further messages are refused. */
   readonly messageBudget: ByteBudget;
+  /** Counts the calls of callers without valid credentials. */
+  readonly anonymous: AnonymousRequests;
   /** A name for each call, in logs. */
   nextCallId(): string;
   /** Called once when a call's response is closed. Must not throw. */

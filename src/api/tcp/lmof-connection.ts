@@ -39,6 +39,8 @@ export interface LmofSession {
   readonly account: string;
   /** Called before a request's body is read. Fails when this peer may not do that. */
   admit(action: Action): Promise<void>;
+  /** Whether the server has accounts and this peer has not presented valid credentials yet. */
+  isAnonymous(): boolean;
   perform(request: AnyRequest, signal: AbortSignal): Promise<AnyAnswer>;
 }
 
@@ -47,6 +49,8 @@ export interface LmofConnectionParts {
   /** Bytes that all requests on all connections may hold. */
   readonly budget: ByteBudget;
   readonly session: LmofSession;
+  /** Counts a request of an anonymous peer: see `AnonymousRequests.enter`. */
+  enterAnonymous(evict: () => void): () => void;
   onCall(call: LmofCall): void;
 }
 
@@ -110,7 +114,9 @@ export class LmofConnection {
       );
     }
     const action = actionOf(header.type);
-    const bytesMax = codec.bodyBytesMax(action);
+    const isPublic = action === 'AUTH' || action === 'HEARTBEAT';
+    const bytesMax =
+      isPublic && this.#parts.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
       const message = `a body of this type has at most ${bytesMax} bytes, not ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
@@ -129,6 +135,9 @@ export class LmofConnection {
   async #serve(incoming: Incoming): Promise<void> {
     const { codec, header, action, body } = incoming;
     const held = new HeldBytes(this.#parts.budget);
+    const leave = this.#parts.session.isAnonymous()
+      ? this.#parts.enterAnonymous(() => this.#stream.destroy())
+      : undefined;
     // A request that cannot be read is answered like any other; then the rest of its body is thrown away.
     const request = await settled(async () => {
       if (action === undefined) throw new CairnError('invalid_argument', `there is no message type ${header.type}`);
@@ -138,6 +147,7 @@ export class LmofConnection {
     const call = this.#answer(incoming, request, held);
     const done = call.finally(() => {
       held.release();
+      leave?.();
       this.#underWay.delete(done);
     });
     this.#underWay.add(done);

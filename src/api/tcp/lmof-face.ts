@@ -2,6 +2,7 @@
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/byte-budget.js';
+import type { AnonymousRequests } from '../auth/anonymous-requests.js';
 import { connectionOf } from '../auth/connection.js';
 import type { CallObserver } from '../call-log.js';
 import { isServerFault } from '../error-map.js';
@@ -12,6 +13,7 @@ import { type LmofSessionParts, lmofSession } from './lmof-session.js';
 export interface LmofFaceParts extends LmofSessionParts {
   /** Bytes that all requests may hold. */
   readonly budget: ByteBudget;
+  readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
   nextCallId(): string;
   readonly onCall: CallObserver;
@@ -27,6 +29,7 @@ export function lmofFace(parts: LmofFaceParts): (socket: Socket) => LmofConnecti
       clock,
       budget,
       session,
+      enterAnonymous: (evict) => parts.anonymous.enter(connection.address, evict),
       onCall({ fault, method, code, ...call }) {
         const id = nextCallId();
         if (code !== 'ok' && isServerFault(code)) {

@@ -103,6 +103,7 @@ export function lmofSession(parts: LmofSessionParts, connection: Connection, soc
     get account() {
       return account;
     },
+    isAnonymous: () => authorization === undefined && account === '' && !gate.isOpen(),
     async admit(action) {
       await admit(needs[action]);
     },

@@ -8,6 +8,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
+import { countJsonFields } from '../flow/message-cost.js';
 import type { Codec } from './codec.js';
 import { encodeHeader } from './header.js';
 import type { AnyRequest, DownloadAnswer } from './lmof-messages.js';
@@ -70,6 +71,9 @@ function message(type: number, requestId: bigint, fields: string): readonly Uint
 
 /** The `data` of a request. Its `type` and `request_id`, where it has them, must be those of its header. */
 function dataOf(action: Action, requestId: bigint, bytes: Buffer): unknown {
+  if (countJsonFields(bytes, limits.lmofFieldsCountMax) > limits.lmofFieldsCountMax) {
+    throw new CairnError('too_large', `a body has at most ${limits.lmofFieldsCountMax} values`);
+  }
   const body = parseJson(bytes);
   if (typeof body !== 'object' || body === null) throw invalid('a body is a JSON object');
   const { type, request_id: id, data } = body as Readonly<Record<string, unknown>>;

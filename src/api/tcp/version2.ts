@@ -103,7 +103,7 @@ const readers: Record<Action, (bytes: Buffer, body: MessageBody) => AnyRequest> 
 
 function decode<Desc extends DescMessage>(schema: Desc, bytes: Uint8Array): MessageShape<Desc> {
   try {
-    return fromBinary(schema, bytes);
+    return fromBinary(schema, bytes, { readUnknownFields: false });
   } catch (cause) {
     throw new CairnError('invalid_argument', `the body is no ${schema.name}`, { cause });
   }

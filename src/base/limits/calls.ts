@@ -8,9 +8,22 @@ export const callsLimits = {
   digestsPerRequestCountMax: 65_536,
   /** Items in one batch call. */
   batchItemsCountMax: 4096,
-  /** Largest message we accept: a 16 MiB chunk and its envelope. */
+  /** Largest message of the methods that carry data: a 16 MiB chunk and its envelope. Lengths count after decompression. */
   requestMessageBytesMax: 16 * mib + 64 * kib,
-  /** Largest message we send; stock gRPC clients refuse 4 MiB. */
+  requestMessageFieldsCountMax: 524_288,
+  /** Messages of the methods that take lists: `digestsPerRequestCountMax` digests fit, also in JSON. */
+  listMessage: { bytesMax: 8 * mib, fieldsCountMax: 262_144 },
+  /** Messages of the methods that need no credentials: a login with the longest password fits, also in JSON. */
+  publicMessage: { bytesMax: 8 * kib, fieldsCountMax: 64 },
+  /** Messages of all other methods. */
+  ordinaryMessage: { bytesMax: 256 * kib, fieldsCountMax: 4096 },
+  /** Levels of messages inside messages. */
+  messageDepthMax: 32,
+  /** The memory that a decoded field is counted as. */
+  decodedFieldBytes: 96,
+  /** Characters of an error message that a caller gets. Longer ones lose their middle. */
+  errorMessageCharactersMax: 1024,
+  /** Size that responses are cut to, by pages or items; stock gRPC clients refuse 4 MiB. */
   answerBytesMax: 3 * mib,
   /** Shorter answers are not worth compressing. */
   answerCompressBytesMin: kib,

@@ -16,11 +16,22 @@ export const connectionsLimits = {
   connectionsCountMax: 16_384,
   /** Most worker threads of a server when no number is configured. */
   defaultWorkersCountMax: 4,
+  /** Failed starts in a row after which a server whose workers have all died gives up, and the pauses between the starts. */
+  workerStartsCountMax: 5,
+  workerStartPauseMilliseconds: { first: 100, most: 30_000 },
   /** The line that tells the owner's thread the address of the peer of a forwarded connection. */
   tunnelLineBytesMax: 4096,
   /** Host names that were accepted as this server's and need no second check. */
   hostsRememberedCountMax: 64,
   streamsPerSessionCountMax: 256,
+  /** Streams of all sessions of one thread and address. Beyond that, a session may only have `streamsPerSessionCountMin`. */
+  streamsCountMax: 16_384,
+  streamsPerSessionCountMin: 2,
+  /** Requests in flight from callers without credentials, in one thread: in total, and from one address. */
+  anonymousRequestsCountMax: 1024,
+  anonymousRequestsByAddressCountMax: 256,
+  /** How long such a caller may be silent in the middle of a request. */
+  anonymousStallMillisecondsMax: 10_000,
   /**
    * Streams that a client may reset before it is asked to open another session; and
    * resets a second that Node may count, which include late ones that no event reports.

@@ -24,6 +24,8 @@ export const gatewayLimits = {
   zstdWindowLogMax: 23,
   /** Largest message that is read from a blob: a tree, a directory, the result of an action. */
   storedMessageBytesMax: 64 * mib,
+  /** Its fields: enough for a tree of some 350,000 files. */
+  storedMessageFieldsCountMax: 2_097_152,
   /** Directories of one tree, and about how many bytes of them one message has. */
   remoteDirectoriesCountMax: 1_000_000,
   remoteTreePageBytes: mib,

@@ -6,8 +6,9 @@ const mib = 1024 * kib;
 export const httpLimits = {
   /** Ranges in one GET, after overlapping ones have been merged. */
   rangesPerRequestCountMax: 64,
-  /** A request's body in JSON. */
+  /** A request's body in JSON: its bytes after decompression, and its values. */
   jsonBodyBytesMax: mib,
+  jsonBodyFieldsCountMax: 65_536,
   /** The form by which the page has something saved: a path, a name and a token. */
   saveFormBytesMax: 64 * kib,
   /** Largest decompressed body: this many bytes, or this many for each compressed byte, whichever is more. */

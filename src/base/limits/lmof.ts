@@ -11,6 +11,8 @@ export const lmofLimits = {
   lmofJsonContentBytesMax: 24 * mib,
   /** Every other LMOF body, and the metadata before the bytes of a file in version 2. */
   lmofMetadataBytesMax: 64 * kib,
+  /** Values in a body of version 1. */
+  lmofFieldsCountMax: 1024,
   /** Bytes that all LMOF requests hold together. */
   lmofHeldBytesMax: 256 * mib,
   /** Requests of one LMOF connection that are processed at once; at the limit, nothing more is read from it. */

@@ -27,6 +27,8 @@ export interface OutboardsHome {
   /** The store's data directory. */
   readonly directory: string;
   readonly random: Random;
+  /** As in `SharedParts`; absent in the main thread. */
+  readonly temporaryPrefix?: string;
 }
 
 export class Outboards {
@@ -120,7 +122,7 @@ export class Outboards {
 
   async #makeFile(home: OutboardsHome, digest: Digest): Promise<void> {
     const { fs, directory, random } = home;
-    const temporary = new TemporaryFiles(fs, random, directory);
+    const temporary = new TemporaryFiles(fs, random, directory, undefined, home.temporaryPrefix);
     const file = await temporary.create();
     const path = pathOf(home, digest.hash);
     try {

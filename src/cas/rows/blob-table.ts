@@ -93,7 +93,7 @@ export class BlobTable {
   readonly #shards: ShardWords[] = Array.from({ length: shardCount }, () => noWords);
   readonly #used = new Uint32Array(shardCount);
   readonly #control = new Int32Array(new SharedArrayBuffer(4 * (partialWord + 1)));
-  readonly #onMoves: ((shard: number, moved: ShardBuffer) => void)[] = [];
+  readonly #onMoves = new Set<(shard: number, moved: ShardBuffer) => void>();
   /** In each shard, the slot where the next search for a row to drop begins. */
   readonly #hands = new Uint32Array(shardCount);
   #scratch = new Uint32Array(0);
@@ -134,9 +134,14 @@ export class BlobTable {
 
   /** Hands the table to another thread, which must be told of every shard that moves from then on. */
   share(onMove: (shard: number, moved: ShardBuffer) => void): SharedTable {
-    this.#onMoves.push(onMove);
+    this.#onMoves.add(onMove);
     const buffers = this.#shards.map((_words, shard) => this.#bufferOf(shard));
     return { secret: this.secret, control: this.#control, buffers };
+  }
+
+  /** Stops calling a function that was given to `share`. */
+  unshare(onMove: (shard: number, moved: ShardBuffer) => void): void {
+    this.#onMoves.delete(onMove);
   }
 
   #bufferOf(shard: number): ShardBuffer {

@@ -19,7 +19,7 @@ import { ask } from '../../support/http-client.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { openRetained } from '../../support/retained.js';
 import { WatchedStore } from '../../support/served.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { portParts, streamMemory } from '../../support/stream-memory.js';
 
 const fastClock: Clock = {
   ...systemClock,
@@ -53,7 +53,7 @@ beforeEach(async () => {
     onCall: (call) => ours.push(call),
     apiRoutes: streamRoutes({ streams, store, random: systemRandom }),
   });
-  port = createPort({ handler: face.handler, ...streamMemory() });
+  port = createPort({ handler: face.handler, ...portParts() });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 });
 afterEach(async () => {

@@ -29,7 +29,7 @@ beforeEach(async () => {
   let id = 0;
   const metrics = createMetrics({
     connections: () => 3,
-    once: { usage: () => store.usage(), isReadOnly: () => false, ignoredTokens: () => 2 },
+    once: { usage: () => store.usage(), isReadOnly: () => false, workerDeaths: () => 0, ignoredTokens: () => 2 },
   });
   const face = httpFace({
     store,

@@ -4,14 +4,14 @@ import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { createPort, type Port } from '../../../src/api/port/port.js';
 import { limits } from '../../../src/base/limits.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { portParts } from '../../support/stream-memory.js';
 
 let port: Port;
 let session: ClientHttp2Session;
 
 beforeEach(async () => {
   port = createPort({
-    ...streamMemory(),
+    ...portParts(),
     http2: 'node',
     handler: (request, response) => {
       response.writeHead(200);

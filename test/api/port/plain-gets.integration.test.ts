@@ -20,7 +20,7 @@ import { digestBlob } from '../../../src/blake3/hasher.js';
 import { Outboards } from '../../../src/cas/outboards/outboards.js';
 import { seededRandom } from '../../support/random.js';
 import { ReadyStore } from '../../support/ready-store.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { portParts, streamMemory } from '../../support/stream-memory.js';
 
 const blob = seededRandom(7).bytes(10_000);
 const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
@@ -69,7 +69,7 @@ async function open(corsOrigins: readonly string[] = []): Promise<void> {
       return typeof answering === 'boolean' ? count(answering) : answering.then(count);
     },
   };
-  ports = [gets, undefined].map((some) => createPort({ ...front, ...streamMemory(), gets: some }));
+  ports = [gets, undefined].map((some) => createPort({ ...front, ...portParts(), gets: some }));
   const bound = await Promise.all(ports.map((port) => port.listen({ host: '127.0.0.1', port: 0 })));
   numbers = bound.map(({ port }) => port);
 }
@@ -139,6 +139,15 @@ describe('the answer is the same', () => {
     { name: 'for two headers with ranges', pieces: [rangeOf('bytes=1-5\r\nrange: bytes=1-6')] },
     { name: 'for a range of what may have changed', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')] },
     { name: 'for a range behind a bare return', pieces: [rangeOf('x\rrange: bytes=1-5')] },
+    {
+      name: 'for a range inside another header',
+      pieces: [`${line}host: localhost\r\na: b\rrange: bytes=1-5\r\n\n\r\n`],
+    },
+    {
+      name: 'for a range that ends a bare return',
+      pieces: [`${line}a: b\rrange: bytes=1-5\r\n\nhost: localhost\r\n\r\n`],
+    },
+    { name: 'for a range behind the end of the head', pieces: [`${get}range: bytes=1-5\r\n`] },
     { name: 'for a range of an absent blob', pieces: [rangeOf('bytes=1-5').replace(/[0-9a-f]{64}/, '0'.repeat(64))] },
     { name: 'to a request in pieces', pieces: [get.slice(0, 50), get.slice(50, 95), get.slice(95)] },
     { name: 'to a request whose headers come later', pieces: [line, 'host: example.com\r\n\r\n'] },

@@ -8,7 +8,7 @@ import type { RequestListener } from '../../../src/api/port/request-listener.js'
 import { LmofConnection } from '../../../src/api/tcp/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
-import { streamMemory } from '../../support/stream-memory.js';
+import { portParts } from '../../support/stream-memory.js';
 
 let port: Port | undefined;
 let number = 0;
@@ -26,7 +26,7 @@ const answerVersion: RequestListener = (request, response) => {
 };
 
 async function open(handler: RequestListener = answerVersion, more: Partial<PortParts> = {}): Promise<void> {
-  port = createPort({ handler, ...streamMemory(), ...more });
+  port = createPort({ handler, ...portParts(), ...more });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 }
 
@@ -47,7 +47,13 @@ const lmof = (socket: Socket) =>
   new LmofConnection(socket, {
     clock: systemClock,
     budget: new ByteBudget(1000),
-    session: { account: '', admit: async () => {}, perform: async () => ({ action: 'DELETE', answer: {} }) },
+    enterAnonymous: () => () => {},
+    session: {
+      account: '',
+      isAnonymous: () => false,
+      admit: async () => {},
+      perform: async () => ({ action: 'DELETE', answer: {} }),
+    },
     onCall: () => {},
   });
 
@@ -239,3 +245,41 @@ function closed(connection: Socket | { on(event: 'close', listener: () => void):
     connection.on('close', () => resolve());
   });
 }
+
+describe.each(['own', 'node'] as const)('an exception in a handler, with %s HTTP/2', (http2) => {
+  const defect = () => {
+    throw new Error('a defect');
+  };
+
+  it('ends that request with 500 and is logged, in both versions of HTTP', async () => {
+    const logged: object[] = [];
+    const logger = { error: (fields: object) => void logged.push(fields), warn: () => {} };
+    await open((request, response) => (request.url === '/throws' ? defect() : answerVersion(request, response)), {
+      http2,
+      logger,
+    });
+    const url = `http://127.0.0.1:${number}`;
+    expect([(await fetch(`${url}/throws`)).status, (await fetch(url)).status]).toEqual([500, 200]);
+    const session = http2Connect(url);
+    const statusOf = async (path: string) =>
+      (await once(session.request({ ':path': path }).resume(), 'response'))[0][':status'];
+    expect([await statusOf('/throws'), await statusOf('/')]).toEqual([500, 200]);
+    session.destroy();
+    expect(logged).toMatchObject([{ err: { message: 'a defect' } }, { err: { message: 'a defect' } }]);
+  });
+
+  it('of a fast path ends that stream or connection', async () => {
+    const logged: object[] = [];
+    const logger = { error: (fields: object) => void logged.push(fields), warn: () => {} };
+    await open(answerVersion, { http2, logger, streams: defect, gets: { admits: defect, answer: defect } });
+    const session = http2Connect(`http://127.0.0.1:${number}`);
+    await expect(once(session.request({ ':path': '/' }), 'response')).rejects.toMatchObject({
+      code: 'ERR_HTTP2_STREAM_ERROR',
+    });
+    session.destroy();
+    const get = Buffer.from(`GET /blobs/${'0'.repeat(64)} HTTP/1.1\r\nhost: localhost\r\n\r\n`);
+    expect(await converse(get, get.length, 'HTTP/1.1')).toBe('');
+    expect(await converse(http1Request, 100, 'version 1')).toContain('version 1');
+    expect(logged).toHaveLength(2);
+  });
+});

@@ -20,7 +20,7 @@ function heldClock() {
 
 describe('RequestBody', () => {
   it('counts what it hands out', async () => {
-    const body = new RequestBody({ request: http1, source: sequence(pieces) });
+    const body = new RequestBody({ request: http1, source: sequence(pieces), clock: systemClock });
     expect(await collect(body)).toEqual(pieces);
     expect(body.bytes).toBe(7);
   });
@@ -30,7 +30,9 @@ describe('RequestBody', () => {
       yield pieces[0]!;
       throw new Error('ECONNRESET');
     })();
-    await expect(collect(new RequestBody({ request: http1, source: broken }))).rejects.toMatchObject({
+    await expect(
+      collect(new RequestBody({ request: http1, source: broken, clock: systemClock })),
+    ).rejects.toMatchObject({
       code: Code.Canceled,
     });
   });
@@ -44,11 +46,12 @@ describe('RequestBody', () => {
         ended = true;
       }
     })();
-    const body = new RequestBody({ request: http1, source });
+    const { held, clock } = heldClock();
+    const body = new RequestBody({ request: http1, source, clock });
     for await (const _ of body) break;
     expect([ended, body.bytes]).toEqual([false, 3]);
-    const { held, clock } = heldClock();
-    await body.drain(clock);
+    held.canceledCount = 0;
+    await body.drain();
     expect([ended, body.bytes, held.canceledCount]).toEqual([true, 7, 1]);
   });
 
@@ -63,10 +66,10 @@ describe('RequestBody', () => {
     })();
     let closed = false;
     const socket = { destroy: () => (closed = true) };
-    const body = new RequestBody({ request: { socket } as unknown as NodeRequest, source: endless });
-    for await (const _ of body) break;
     const { held, clock } = heldClock();
-    const drained = body.drain(clock);
+    const body = new RequestBody({ request: { socket } as unknown as NodeRequest, source: endless, clock });
+    for await (const _ of body) break;
+    const drained = body.drain();
     held.goOff();
     await drained;
     expect(closed).toBe(true);

@@ -1,5 +1,6 @@
 // A bare server around the RPC listener: one port, and parts of the test's choosing.
 
+import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import { openGate } from '../../../src/api/auth/gate.js';
 import { createPort, type Http2Kind } from '../../../src/api/port/port.js';
 import type { RequestListener } from '../../../src/api/port/request-listener.js';
@@ -63,6 +64,7 @@ export function testParts({
     lookups: new TurnBudget(limits.lookupSliceCountMax),
     budget: new ByteBudget(limits.streamBudgetBytes),
     messageBudget: new ByteBudget(limits.messageBudgetBytes),
+    anonymous: new AnonymousRequests(),
     nextCallId: () => String(++callId),
     onCall: (call) => void calls.push(call),
     ...given,
@@ -88,6 +90,7 @@ export async function startRpcServer({ withLane = true, http2, ...given }: Given
     // Tests may hold up the clock of the calls.
     clock: systemClock,
     budget: parts.budget,
+    logger: parts.logger,
     http2,
   });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });

@@ -33,7 +33,8 @@ async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Pr
     connection = new LmofConnection(socket, {
       clock,
       budget,
-      session: { account: '', admit: async (action) => admit(action), perform },
+      enterAnonymous: () => () => {},
+      session: { account: '', isAnonymous: () => false, admit: async (action) => admit(action), perform },
       onCall: (call) => calls.push(call),
     });
     ended = connection.run();

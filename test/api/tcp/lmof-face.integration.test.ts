@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
+import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import { type Gate, openGate } from '../../../src/api/auth/gate.js';
 import { everybody } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/call-log.js';
@@ -42,6 +43,7 @@ async function serve(files: FileService, gate: Gate = openGate): Promise<void> {
     files,
     cluster: cluster as unknown as Cluster,
     gate,
+    anonymous: new AnonymousRequests(),
     clock: systemClock,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
     logger: { error: () => {}, warn: () => {} },

@@ -28,8 +28,8 @@ const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, readFile
 const message = (name: string) => registry.getMessage(`connectrpc.conformance.v1.${name}`)!;
 
 const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4).readUInt32BE())) as ServerRequest;
-// The limit that Cairn has is much larger than what the suite sends.
-if (wanted.messageReceiveLimit > 0) Object.assign(limits, { requestMessageBytesMax: wanted.messageReceiveLimit });
+// The suite's methods have the limit of ordinary ones, which the suite sets to what it tests.
+Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
 const { parts } = testParts({ admit: () => everybody });
 const front = createFront({
@@ -43,7 +43,13 @@ const front = createFront({
   serving: parts.serving,
 });
 const tls = wanted.useTls ? tlsEnd(wanted) : undefined;
-const { port } = await createPort({ ...front, clock: parts.clock, budget: parts.budget, tls }).listen({
+const { port } = await createPort({
+  ...front,
+  clock: parts.clock,
+  budget: parts.budget,
+  logger: parts.logger,
+  tls,
+}).listen({
   host: '127.0.0.1',
   port: 0,
 });

@@ -14,11 +14,13 @@ import {
   type Digest as DigestMessage,
   type FindMissingBlobsRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
-import { type BatchReadParts, type Planned, planBatch, readPlanned } from '../../rpc/blobs/batch-read.js';
-import { checkedBlob, refuseLargeBatch, writeBatch } from '../../rpc/blobs/batch-write.js';
+import { type BatchReadParts, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
+import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
-import { type MissingDigestsParts, missingIndexes, refuseTooMany } from '../../rpc/blobs/missing-digests.js';
+import { type MissingDigestsParts, missingIndexes } from '../../rpc/blobs/missing-digests.js';
+import { concurrently } from '../../rpc/concurrently.js';
 import type { RpcParts } from '../../rpc/rpc-parts.js';
 import type { GatewayReading } from '../gateway-parts.js';
 import { spliceBlob, splitBlob } from './blob-chunks.js';
@@ -58,24 +60,40 @@ export async function findMissingBlobs(
 export async function batchUpdateBlobs(
   parts: GatewayReading,
   { requests, digestFunction }: BatchUpdateBlobsRequest,
-  { signal, errors }: BatchCall,
+  { signal, errors, held }: BatchCall,
 ) {
   const store = storeFor(parts, digestFunction);
   const sizes = requests.map(({ digest, data, compressor }) =>
     compressor === Compressor_Value.IDENTITY ? data.length : Math.max(data.length, Number(digest?.sizeBytes ?? 0)),
   );
-  refuseLargeBatch(
-    requests.length,
-    sizes.reduce((sum, size) => sum + size, 0),
-  );
-  const blobs = await Promise.all(requests.map((request) => sentBlob(request).catch(refusal)));
-  const { outcomes } = await writeBatch(store, blobs, { signal });
+  refuseLargeBatch(sizes, limits.batchWriteAcceptedBytesMax);
+  held?.take(sizes.reduce((sum, size, index) => sum + size - requests[index]!.data.length, 0));
+  const outcomes: (boolean | CairnError)[] = [];
+  for (let start = 0; start < requests.length; start += limits.batchItemsCountMax) {
+    const some = requests.slice(start, start + limits.batchItemsCountMax);
+    const blobs = await concurrently(some, limits.batchConcurrencyMax, signal, (sent) => sentBlob(sent).catch(refusal));
+    outcomes.push(...(await writeBatch(store, blobs, { signal })).outcomes);
+  }
   return {
     responses: requests.map(({ digest }, index) => ({
       ...(digest && { digest }),
       status: statusOf(outcomes[index]!, errors),
     })),
   };
+}
+
+/**
+ * `invalid_argument`, as the API specifies. Clients know only the advertised size of a batch and no limit on its count, so that limit is
+ * higher than what batches of that size reach.
+ */
+function refuseLargeBatch(sizes: readonly number[], bytesMax: number): void {
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  if (bytes <= bytesMax && sizes.length <= limits.digestsPerRequestCountMax) return;
+  throw new CairnError(
+    'invalid_argument',
+    `this batch has ${sizes.length} blobs and ${bytes} bytes; send at most ${limits.digestsPerRequestCountMax} blobs and ` +
+      `${limits.remoteBatchBytesMax} bytes in one batch, and larger blobs by ByteStream`,
+  );
 }
 
 async function sentBlob({
@@ -103,7 +121,6 @@ export async function batchReadBlobs(
   call: BatchCall,
 ) {
   const reading = { store: storeFor(parts, digestFunction), lookups };
-  refuseTooMany(digests.length, limits.batchItemsCountMax, 'digests');
   const asked = digests.map((digest): Planned => {
     try {
       return fromRemoteDigest(digest);
@@ -111,7 +128,14 @@ export async function batchReadBlobs(
       return refusal(error);
     }
   });
-  const outcomes = await readPlanned(reading, await planBatch(reading, asked, call), call);
+  const sizes = asked.map((item) => (item instanceof CairnError ? 0 : item.size));
+  refuseLargeBatch(sizes, limits.answerBytesMax);
+  call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
+  const outcomes: (Uint8Array | ItemStatus)[] = [];
+  for (let start = 0; start < asked.length; start += limits.batchItemsCountMax) {
+    const plan = await findBlobs(reading.store, asked.slice(start, start + limits.batchItemsCountMax));
+    outcomes.push(...(await readPlanned(reading, plan, call)));
+  }
   return {
     responses: outcomes.map((outcome, index) => {
       const digest = digests[index]!;

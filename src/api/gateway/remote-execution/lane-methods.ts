@@ -26,6 +26,7 @@ import type { LaneMethod, Serve } from '../../rpc/lane/lane-method.js';
 import { laneUnary } from '../../rpc/lane/lane-unary.js';
 import { messageReader } from '../../rpc/lane/request-messages.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/lane/upload-chunks.js';
+import type { MessageCost } from '../../rpc/message-limits.js';
 import type { GatewayReading } from '../gateway-parts.js';
 import { getActionResult } from './action-cache.js';
 import { batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
@@ -43,13 +44,14 @@ const readReadRequest = messageReader(ReadRequestSchema);
 const readWriteRequest = messageReader(WriteRequestSchema);
 
 const readPlainFindMissing = messageReader(FindMissingBlobsRequestSchema);
-const readFindMissing = (message: Uint8Array) => RemoteDigestList.parse(message) ?? readPlainFindMissing(message);
+const readFindMissing = (message: Uint8Array, cost: MessageCost) =>
+  RemoteDigestList.parse(message) ?? readPlainFindMissing(message, cost);
 const readGetActionResult = messageReader(GetActionResultRequestSchema);
 const nothing = new Uint8Array(0);
 
 const writeRequests: ChunkMessageForm = {
   newPrefix: () => new WritePrefix(),
-  readChunk: (message) => readWriteRequest(message).data,
+  readChunk: (message, cost) => readWriteRequest(message, cost).data,
 };
 
 /** Whether an upload is all in its first message, as those of small blobs are. */
@@ -66,15 +68,10 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
     const request = await messages.only('server-streaming', readReadRequest);
     const opened = await openResource(parts, request);
     if (!opened.isCompressed) return answerWithPart(call, opened, readDataTag);
-    const stopWatching = call.watchCaller();
-    try {
-      const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
-      for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
-      call.throwIfAborted();
-      return [];
-    } finally {
-      stopWatching();
-    }
+    const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
+    for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
+    call.throwIfAborted();
+    return [];
   };
   const write: Serve = async (_parts, call, messages) => {
     const first = await messages.next(readWriteRequest);
@@ -85,14 +82,11 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
     }
     const sent = sentDigest(resource);
     const batches = new BatchBuffers(sent.size, call.memory);
-    let stopWatching: (() => void) | undefined;
     try {
       const begun = { ...writeRequests, first: first!.data.slice() };
       const chunks = new UploadChunks(messages, sent, batches, begun);
-      stopWatching = call.watchCaller(() => chunks.source.isWaiting);
       return answerToWrite(await writeResource(parts, resource, chunks.source, call.signal));
     } finally {
-      stopWatching?.();
       batches.close();
     }
   };

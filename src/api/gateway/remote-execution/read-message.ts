@@ -5,6 +5,7 @@ import type { NamedBlobs } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { countBinaryFields } from '../../flow/message-cost.js';
 import { readWhole } from '../read-whole.js';
 
 export interface StoredMessage<Schema extends DescMessage> {
@@ -23,9 +24,12 @@ export async function readMessage<Schema extends DescMessage>(
     throw new CairnError('invalid_argument', `a ${schema.name} has at most ${limits.storedMessageBytesMax} bytes`);
   }
   const bytes = await readWhole(store, digest);
+  if (bytes === undefined) return undefined;
+  const countMax = limits.storedMessageFieldsCountMax;
   try {
-    return bytes && { bytes, message: fromBinary(schema, bytes) };
+    if (countBinaryFields(schema, bytes, countMax) <= countMax) return { bytes, message: fromBinary(schema, bytes) };
   } catch (error) {
     throw new CairnError('invalid_argument', `the blob is no ${schema.name}`, { cause: error });
   }
+  throw new CairnError('invalid_argument', `a ${schema.name} has at most ${countMax} fields`);
 }

@@ -4,6 +4,8 @@ import type { Static, TSchema } from '@sinclair/typebox';
 import { concatBytes } from '../../../base/bytes.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { HeldBytes } from '../../flow/held-bytes.js';
+import { countJsonFields } from '../../flow/message-cost.js';
 import { RunList } from '../../flow/run-list.js';
 import type { Exchange } from '../exchange.js';
 import { checkShape } from './check-shape.js';
@@ -19,6 +21,8 @@ export async function readJson<Shape extends TSchema>(
   if (type.split(';', 1)[0]!.trim().toLowerCase() !== wanted) {
     throw new CairnError('invalid_argument', `the body must be ${wanted}, not ${type || 'of no type'}`);
   }
+  const held = new HeldBytes(exchange.memory.messageBudget);
+  void exchange.whenClosed.then(() => held.release());
   const pieces = new RunList();
   let length = 0;
   for await (const piece of decodedBody(exchange)) {
@@ -26,9 +30,17 @@ export async function readJson<Shape extends TSchema>(
     if (length > limits.jsonBodyBytesMax) {
       throw new CairnError('too_large', `a JSON body has at most ${limits.jsonBodyBytesMax} bytes`);
     }
+    // As with RPCs, every request may hold a little without a charge.
+    if (length > limits.laneHeldBytesMax) held.take(piece.length);
     pieces.push(new Uint8Array(piece));
   }
-  return checkShape(parseJson(concatBytes(pieces.runs)), shape);
+  const bytes = concatBytes(pieces.runs);
+  const fieldsCount = countJsonFields(bytes, limits.jsonBodyFieldsCountMax);
+  if (fieldsCount > limits.jsonBodyFieldsCountMax) {
+    throw new CairnError('invalid_argument', `a JSON body has at most ${limits.jsonBodyFieldsCountMax} values`);
+  }
+  held.take(Math.max(0, fieldsCount * limits.decodedFieldBytes - limits.laneHeldBytesMax));
+  return checkShape(parseJson(bytes), shape);
 }
 
 function parseJson(bytes: Uint8Array): unknown {

@@ -96,7 +96,8 @@ export function readPlanned(
   });
 }
 
-async function findBlobs(store: BatchReadParts['store'], asked: readonly Planned[]): Promise<Planned[]> {
+/** Replaces digests whose blobs are missing by errors. */
+export async function findBlobs(store: BatchReadParts['store'], asked: readonly Planned[]): Promise<Planned[]> {
   const wellFormed = asked.filter((item): item is Digest => !(item instanceof CairnError));
   const stats = await store.stat(wellFormed.map(({ hash }) => hash));
   const sizes = new Map(wellFormed.map((digest, index) => [digest, stats[index]?.size]));

@@ -4,6 +4,7 @@
 import type { NamedBlob } from '../../../base/blob-store.js';
 import { hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { digestLength, EnvelopeWriter, endsWithFlag, fieldLength, tags } from '../../../base/envelope.js';
+import { limits } from '../../../base/limits.js';
 
 /** Blobs that are read, or answered, in one step. */
 export const batchStepCount = 512;
@@ -26,6 +27,8 @@ export async function decodeBatchWrite(
   const cursor = new Cursor(message);
   while (cursor.at < message.length) {
     if (endsWithFlag(message, cursor.at)) return { blobs, part: true };
+    // The generated code has a limit on fields, and the method refuses so many blobs.
+    if (blobs.length > limits.batchItemsCountMax) return undefined;
     if (beginsStep(blobs.length)) await betweenSteps();
     const itemEnd = cursor.enter(tags.bytes1, message.length);
     const digestEnd = cursor.enter(tags.bytes1, itemEnd);

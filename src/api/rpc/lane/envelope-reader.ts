@@ -2,8 +2,8 @@
 
 import { Code, ConnectError } from '@connectrpc/connect';
 import { envelopeHeadBytes } from '../../../base/envelope.js';
-import { limits } from '../../../base/limits.js';
 import { RunList } from '../../flow/run-list.js';
+import { type MessageLimits, messageTooLong } from '../message-limits.js';
 
 /**
  * Feed it with `push`. Then take a head, the runs of its message, the next head and so on, until more bytes are needed. Pushed
@@ -22,6 +22,11 @@ export class EnvelopeReader {
   /** The first bytes of a head that was cut. */
   #head: Uint8Array | undefined;
   #headBytes = 0;
+  readonly #limits: MessageLimits;
+
+  constructor(ofMethod: MessageLimits) {
+    this.#limits = ofMethod;
+  }
 
   push(piece: Uint8Array): void {
     if (piece.length === 0) return;
@@ -34,7 +39,7 @@ export class EnvelopeReader {
     return this.heldBytes > 0 || this.#headBytes > 0 || this.remaining > 0;
   }
 
-  /** Reads the next envelope's head; false when it has not come yet. `resource_exhausted` for a message too large. */
+  /** Reads the next envelope's head; false when it has not come yet. Fails for a message that is too long. */
   readHead(): boolean {
     const first = this.#pieces.runs[0];
     if (first === undefined) return false;
@@ -60,7 +65,7 @@ export class EnvelopeReader {
     this.flags = head[at]!;
     this.length = ((head[at + 1]! << 24) | (head[at + 2]! << 16) | (head[at + 3]! << 8) | head[at + 4]!) >>> 0;
     this.remaining = this.length;
-    if (this.length > limits.requestMessageBytesMax) throw tooLarge(this.length);
+    if (this.length > this.#limits.bytesMax) throw messageTooLong(this.#limits, this.length);
   }
 
   /** Bytes of the message under way, at most so many; undefined when none are here. Ask only while some remain. */
@@ -87,14 +92,6 @@ export class EnvelopeReader {
     this.#pieces.shift();
     this.#taken = 0;
   }
-}
-
-/** The same error as the general handler's. */
-export function tooLarge(bytes: number): ConnectError {
-  return new ConnectError(
-    `message size ${bytes} is larger than configured readMaxBytes ${limits.requestMessageBytesMax}`,
-    Code.ResourceExhausted,
-  );
 }
 
 export function incompleteEnvelope(): ConnectError {

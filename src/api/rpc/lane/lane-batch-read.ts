@@ -30,8 +30,7 @@ export async function laneBatchRead(
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const read = (bytes: Uint8Array) => DigestList.parse(bytes) ?? readRequest(bytes);
-  const request = await messages.only('unary', read);
+  const request = await messages.only('unary', (bytes, cost) => DigestList.parse(bytes) ?? readRequest(bytes, cost));
   try {
     if (request instanceof DigestList) return [await readBlobs(parts, request, call)];
     return [encodeAnswer(await batchRead(parts, request, call.batch))];

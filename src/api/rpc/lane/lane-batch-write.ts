@@ -32,8 +32,10 @@ export async function laneBatchWrite(
   const { lookups } = parts;
   // A blob costs about as much as a look-up does.
   const betweenSteps = () => lookups.take(batchStepCount);
-  const read = async (bytes: Uint8Array) => (await decodeBatchWrite(bytes, betweenSteps)) ?? readRequest(bytes);
-  const request = await messages.only('unary', read);
+  const request = await messages.only(
+    'unary',
+    async (bytes, cost) => (await decodeBatchWrite(bytes, betweenSteps)) ?? readRequest(bytes, cost),
+  );
   try {
     if ('blobs' in request) return [await writeBlobs(parts, request, call, betweenSteps)];
     return [encodeAnswer(await batchWrite(parts, request, call.batch))];

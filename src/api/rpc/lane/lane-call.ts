@@ -1,17 +1,19 @@
 // One call on the lane. It begins with its headers, and ends with its answer, its deadline, the caller's leaving or the server's
 // shutdown, whichever comes first. It is recorded once, when its exchange is closed.
 
-import { Code, ConnectError } from '@connectrpc/connect';
+import { Code } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { SpareBuffers } from '../../../base/spare-buffers.js';
 import type { Principal } from '../../auth/principal.js';
 import type { ErrorContext } from '../../error-map.js';
+import { callerStalled } from '../../flow/cut-off.js';
 import { HeldBytes } from '../../flow/held-bytes.js';
 import type { BatchCall } from '../blobs/batch-call.js';
 import { type CallSignal, refusalOf } from '../call-ending.js';
 import { callRecorder } from '../call-recorder.js';
 import type { CallState } from '../call-state.js';
+import { MessageCost, messageLimitsOf } from '../message-limits.js';
 import type { LaneParts } from '../rpc-parts.js';
 import type { LaneExchange } from './lane-exchange.js';
 import type { AnswerEnd, LaneProtocol } from './protocols.js';
@@ -31,6 +33,7 @@ export class LaneCall implements CallSignal {
   whenSent: (() => void) | undefined;
   /** What messages are charged to, and answers that are put together from blobs. */
   readonly held: HeldBytes;
+  readonly messageCost: MessageCost;
   #controller: AbortController | undefined;
   #wake: (() => void) | undefined;
   #hasBegun = false;
@@ -39,7 +42,10 @@ export class LaneCall implements CallSignal {
   #sentBytes = 0;
   /** The memory from `lendMemory` that holds the answer. */
   #lent: Uint8Array | undefined;
-  #cancelEndWatch = () => {};
+  /** All of the response has left. */
+  #isSent = false;
+  /** The bytes that had moved at the last check of progress, if the call was waiting for its caller then. */
+  #waitingAtBytes: number | undefined;
 
   constructor(
     parts: LaneParts,
@@ -54,8 +60,9 @@ export class LaneCall implements CallSignal {
     this.#exchange = exchange;
     this.#protocol = protocol;
     this.#state = { id: parts.nextCallId(), method, account: '', code: undefined };
-    this.envelopes = new RequestEnvelopes(exchange);
     this.held = new HeldBytes(parts.messageBudget);
+    this.messageCost = new MessageCost(messageLimitsOf(method), this.held);
+    this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits);
     const record = callRecorder(parts, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });
     const { envelopes } = this;
     exchange.listen({
@@ -63,7 +70,6 @@ export class LaneCall implements CallSignal {
       end: () => envelopes.end(),
       closed: () => {
         closed();
-        this.#cancelEndWatch();
         this.held.release();
         envelopes.close();
         if (!this.#hasEnded) this.abort(undefined);
@@ -114,24 +120,24 @@ export class LaneCall implements CallSignal {
   }
 
   /**
-   * Aborts the call when it waits for its caller and no byte moves for too long: otherwise it could keep what it has open for as
-   * long as the connection lives. The returned function ends the watch.
+   * Ends the call if it has waited for its caller since the last check and no byte has moved. Otherwise it could keep its memory and its
+   * open files for as long as the connection lives. With `mayBeIdle` the caller need not send a next message.
    */
-  watchCaller(isWaiting: () => boolean = () => this.#wake !== undefined): () => void {
-    let movedBefore = -1;
-    let cancel: () => void;
-    const look = () => {
-      const moved = this.envelopes.receivedBytes + this.#sentBytes;
-      if (moved === movedBefore && isWaiting()) {
-        this.#hasStalled = true;
-        this.abort(new ConnectError('the caller has stalled', Code.DeadlineExceeded));
-        return;
-      }
-      movedBefore = moved;
-      cancel = this.#parts.clock.after(limits.stalledBodyMillisecondsMax, look);
-    };
-    look();
-    return () => cancel();
+  checkProgress(mayBeIdle: boolean): void {
+    const { envelopes } = this;
+    const movedBytes = envelopes.receivedBytes + this.#sentBytes;
+    const awaitsRequest = envelopes.awaitsSender && (envelopes.reader.isInside || !mayBeIdle);
+    const isWaiting = this.#hasEnded || this.#wake !== undefined || awaitsRequest;
+    const hasStalled = isWaiting && movedBytes === this.#waitingAtBytes;
+    this.#waitingAtBytes = isWaiting ? movedBytes : undefined;
+    if (!hasStalled) return;
+    this.#hasStalled = true;
+    if (!this.#hasEnded) {
+      this.abort(callerStalled());
+      return;
+    }
+    if (!this.#isSent) this.#state.code = 'deadline_exceeded';
+    this.#exchange.destroy();
   }
 
   throwIfAborted(): void {
@@ -203,24 +209,15 @@ export class LaneCall implements CallSignal {
     this.#begin();
     const before = this.#sentBytes;
     this.#count(pieces);
-    // A little may wait for any caller. More than that, or what was on its way when the call was broken off, must not wait for ever.
-    if (this.aborted || this.#sentBytes - before > limits.firstReadBytes) this.#watchEnd();
-    else this.held.release();
+    // Every call may hold a short response without a charge.
+    if (!this.aborted && this.#sentBytes - before <= limits.firstReadBytes) this.held.release();
     if (last.bytes !== undefined) this.#count([last.bytes]);
     this.#exchange.end(pieces, last, () => {
       // Not before: the bytes of an answer that is broken off may still be on their way.
       if (this.#lent !== undefined) this.#spares.give(this.#lent);
       this.whenSent?.();
-      this.#cancelEndWatch();
+      this.#isSent = true;
       this.envelopes.discard(this.#parts.clock);
-    });
-  }
-
-  /** Breaks the answer off if the caller does not take the rest of it in time. */
-  #watchEnd(): void {
-    this.#cancelEndWatch = this.#parts.clock.after(limits.stalledBodyMillisecondsMax, () => {
-      this.#state.code = 'deadline_exceeded';
-      this.#exchange.destroy();
     });
   }
 }

@@ -10,6 +10,7 @@ import type { ByteRange } from '../../../base/range.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
 import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
+import type { MessageCost } from '../message-limits.js';
 import { readInto } from '../read-into.js';
 import type { RpcParts } from '../rpc-parts.js';
 import { DigestList } from './digest-list.js';
@@ -80,8 +81,8 @@ async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange,
 }
 
 /** Only decodes the question. Whether it is valid is checked later, when it is certain that no second one follows. */
-function readQuestion(message: Uint8Array): Digest | DownloadRequest {
-  return wholeBlob(message) ?? readRequest(message);
+function readQuestion(message: Uint8Array, cost: MessageCost): Digest | DownloadRequest {
+  return wholeBlob(message) ?? readRequest(message, cost);
 }
 
 /**
@@ -101,7 +102,6 @@ async function sendBlob(
   tag: number,
 ): Promise<readonly Uint8Array[]> {
   const blocks = new ReadAhead(handle, [range], call, { recycles: true, ...call.memory });
-  const stopWatching = call.watchCaller();
   try {
     let position = range.start;
     for (let block = await blocks.next(); block !== undefined; block = await blocks.next()) {
@@ -117,7 +117,6 @@ async function sendBlob(
     call.throwIfAborted();
     return [];
   } finally {
-    stopWatching();
     await blocks.settle();
     await handle.close();
   }

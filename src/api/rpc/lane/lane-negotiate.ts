@@ -9,6 +9,7 @@ import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../../ge
 import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../../../gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import { missingDigests, missingIndexes } from '../blobs/missing-digests.js';
+import type { MessageCost } from '../message-limits.js';
 import type { RpcParts } from '../rpc-parts.js';
 import { DigestList } from './digest-list.js';
 import { lookupsPerStep } from './field-list.js';
@@ -29,12 +30,12 @@ interface Question {
 interface Method {
   readonly encode: Question['encode'];
   /** Reads a question that `DigestList` does not. */
-  read(bytes: Uint8Array): Omit<Question, 'encode'>;
+  read(bytes: Uint8Array, cost: MessageCost): Omit<Question, 'encode'>;
 }
 
 const readNegotiation = messageReader(NegotiateBlobsRequestSchema);
 const negotiation: Method = {
-  read: (bytes) => ({ digests: readNegotiation(bytes).blobDigests, asParts: false }),
+  read: (bytes, cost) => ({ digests: readNegotiation(bytes, cost).blobDigests, asParts: false }),
   encode: (missingBlobDigests, keptUntilMs) =>
     toBinary(NegotiateBlobsResponseSchema, create(NegotiateBlobsResponseSchema, { missingBlobDigests, keptUntilMs })),
 };
@@ -52,7 +53,7 @@ export async function laneNegotiate(
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   for (;;) {
-    const question = await messages.next((bytes) => readQuestion(parts, negotiation, bytes));
+    const question = await messages.next((bytes, cost) => readQuestion(parts, negotiation, bytes, cost));
     if (question === undefined) return [];
     await call.send([await answerTo(parts, question, call.signal)]);
     messages.release();
@@ -66,8 +67,7 @@ export async function laneFindMissing(
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const read = (bytes: Uint8Array) => readQuestion(parts, finding, bytes);
-  const question = await messages.only('unary', read);
+  const question = await messages.only('unary', (bytes, cost) => readQuestion(parts, finding, bytes, cost));
   try {
     return [await answerTo(parts, question, call.signal)];
   } finally {
@@ -75,9 +75,14 @@ export async function laneFindMissing(
   }
 }
 
-async function readQuestion({ lookups }: Parts, { encode, read }: Method, bytes: Uint8Array): Promise<Question> {
+async function readQuestion(
+  { lookups }: Parts,
+  { encode, read }: Method,
+  bytes: Uint8Array,
+  cost: MessageCost,
+): Promise<Question> {
   const digests = await DigestList.parseInSteps(bytes, () => lookups.take(lookupsPerStep));
-  if (digests === undefined) return { encode, ...read(bytes) };
+  if (digests === undefined) return { encode, ...read(bytes, cost) };
   return { digests, asParts: digests.hasFlag && encode === finding.encode, encode };
 }
 

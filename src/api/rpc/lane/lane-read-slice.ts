@@ -17,7 +17,6 @@ export async function laneReadSlice(
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', readRequest);
   const pieces = await openSlice({ ...parts, recycles: true }, request, call.signal);
-  const stopWatching = call.watchCaller();
   try {
     for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
       call.throwIfAborted();
@@ -26,7 +25,6 @@ export async function laneReadSlice(
     call.throwIfAborted();
     return [];
   } finally {
-    stopWatching();
     await pieces.close();
   }
 }

@@ -15,7 +15,7 @@ export function laneUnary<Input extends DescMessage, Output extends DescMessage>
   const read = messageReader(input);
   return async (_parts, call, messages) => {
     // Copied, since a decoded message refers to its bytes: it may be kept, or sent to another thread with all of their memory.
-    const request = await messages.only('unary', (bytes) => read(new Uint8Array(bytes)));
+    const request = await messages.only('unary', (bytes, cost) => read(new Uint8Array(bytes), cost));
     messages.release();
     return [envelopeOf(toBinary(output, create(output, await answer(request, call.batch))))];
   };

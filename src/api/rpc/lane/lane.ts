@@ -18,6 +18,7 @@ import type { ServerStream } from '../../../http2/server-stream.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { remoteMethods } from '../../gateway/remote-execution/lane-methods.js';
 import { isHost } from '../../port/authority.js';
+import { logException } from '../../port/contained.js';
 import type { NodeRequest, NodeResponse } from '../../port/request-listener.js';
 import { boundedDeadline } from '../deadline.js';
 import { metaCalls } from '../meta-service.js';
@@ -90,7 +91,8 @@ export class Lane {
   readonly #parts: LaneParts;
   /** By path. */
   readonly #methods: ReadonlyMap<string, LaneMethod>;
-  readonly #calls = new Set<LaneCall>();
+  readonly #calls = new Map<LaneCall, LaneMethod>();
+  #isChecking = false;
   readonly #memory = new MessageMemory();
   readonly #spares = new SpareBuffers(messageHeadBytesMax + limits.laneCopiedBytesMax, limits.laneSparesCountMax);
 
@@ -105,7 +107,7 @@ export class Lane {
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
     parts.shutdown.addEventListener('abort', () => {
-      for (const call of this.#calls) call.abort(parts.shutdown.reason);
+      for (const call of this.#calls.keys()) call.abort(parts.shutdown.reason);
     });
   }
 
@@ -134,13 +136,28 @@ export class Lane {
       this.#calls.delete(call);
       cancelDeadline?.();
     });
-    this.#calls.add(call);
+    this.#calls.set(call, method);
+    if (!this.#isChecking) this.#checkProgressLater();
     if (this.#parts.shutdown.aborted) call.abort(this.#parts.shutdown.reason);
     const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
     const timeout = protocol.parseTimeout(deadline, limits.callMillisecondsMax);
     if (timeout.timeoutMs !== undefined && timeout.error === undefined)
       cancelDeadline = this.#setDeadline(call, timeout.timeoutMs);
-    void this.#run(call, exchange, protocol, timeout.error, method);
+    this.#run(call, exchange, protocol, timeout.error, method).catch((error) => {
+      logException(this.#parts.logger, error);
+      exchange.destroy();
+    });
+  }
+
+  /** One timer for all calls, while there are any: most calls take less time than a timer of their own would. */
+  #checkProgressLater(): void {
+    this.#isChecking = true;
+    this.#parts.clock.after(limits.stalledBodyMillisecondsMax, () => {
+      // The methods that need HTTP/2 are those that stream in both directions.
+      for (const [call, { needsHttp2 }] of this.#calls) call.checkProgress(needsHttp2);
+      this.#isChecking = false;
+      if (this.#calls.size > 0) this.#checkProgressLater();
+    });
   }
 
   #setDeadline(call: LaneCall, milliseconds: number): (() => void) | undefined {
@@ -150,7 +167,6 @@ export class Lane {
     return undefined;
   }
 
-  /** Never rejects. */
   async #run(
     call: LaneCall,
     exchange: LaneExchange,
@@ -163,13 +179,13 @@ export class Lane {
       const headers = { get: (key: string) => header(exchange, key) };
       const admitted = this.#parts.admit(name, headers, caller, exchange.session);
       call.admitted(admitted instanceof Promise ? await admitted : admitted);
-      const compression = requestCompression(exchange, protocol);
+      const isGzip = isCompressed(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(
         await serve(
           this.#parts,
           call,
-          new RequestMessages(call.envelopes, protocol, compression, { memory: this.#memory, held: call.held }),
+          new RequestMessages(call.envelopes, protocol, isGzip, { memory: this.#memory, cost: call.messageCost }),
         ),
       );
     } catch (error) {
@@ -183,11 +199,11 @@ function header({ headers }: LaneExchange, name: string): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-/** The compression of the request's messages. `unimplemented` when the lane does not know it. */
-function requestCompression(exchange: LaneExchange, protocol: LaneProtocol): Compression | null {
+/** Whether the request names gzip as the encoding of its messages. `unimplemented` for other compressions. */
+function isCompressed(exchange: LaneExchange, protocol: LaneProtocol): boolean {
   const encoding = header(exchange, protocol.encodingHeader);
-  if (encoding === null) return null;
+  if (encoding === null) return false;
   const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);
   if (error !== undefined) throw error;
-  return request;
+  return request !== null;
 }

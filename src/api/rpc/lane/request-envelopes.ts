@@ -5,6 +5,7 @@ import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import { cutOff } from '../../flow/cut-off.js';
 import { linger } from '../../flow/linger.js';
+import type { MessageLimits } from '../message-limits.js';
 import { EnvelopeReader, incompleteEnvelope } from './envelope-reader.js';
 import type { LaneExchange } from './lane-exchange.js';
 
@@ -15,14 +16,21 @@ export class RequestEnvelopes {
   hasEnded = false;
   /** Called when bytes have come, the request has ended, or it has failed. Must not throw. */
   onChange: () => void = () => {};
-  readonly reader = new EnvelopeReader();
+  readonly reader: EnvelopeReader;
   readonly #exchange: LaneExchange;
   #failure: { readonly reason: unknown } | undefined;
   #discarding = false;
+  #isPaused = false;
   #cancelLinger = () => {};
 
-  constructor(exchange: LaneExchange) {
+  constructor(exchange: LaneExchange, ofMethod: MessageLimits) {
     this.#exchange = exchange;
+    this.reader = new EnvelopeReader(ofMethod);
+  }
+
+  /** Whether more bytes are due and the sender is free to send them. */
+  get awaitsSender(): boolean {
+    return !this.hasEnded && !this.#isPaused;
   }
 
   /** Takes what has come. */
@@ -31,7 +39,9 @@ export class RequestEnvelopes {
     if (this.#discarding) return;
     this.reader.push(piece);
     this.onChange();
-    if (this.reader.heldBytes >= limits.laneHeldBytesMax) this.#exchange.pause();
+    if (this.reader.heldBytes < limits.laneHeldBytesMax) return;
+    this.#isPaused = true;
+    this.#exchange.pause();
   }
 
   /** The request is complete. */
@@ -64,6 +74,7 @@ export class RequestEnvelopes {
 
   /** Lets the sender go on if it was held up. */
   resume(): void {
+    this.#isPaused = false;
     this.#exchange.resume();
   }
 

@@ -1,12 +1,11 @@
-// Whole messages of a request: decompressed where they are compressed, and none larger than a message may be.
+// Whole messages of a request: decompressed where they are compressed, and within the limits of their method.
 
 import { type DescMessage, fromBinary, type MessageShape } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
-import { type Compression, compressedFlag } from '@connectrpc/connect/protocol';
+import { compressedFlag } from '@connectrpc/connect/protocol';
 import { limits } from '../../../base/limits.js';
-import type { HeldBytes } from '../../flow/held-bytes.js';
 import { RunList } from '../../flow/run-list.js';
-import { tooLarge } from './envelope-reader.js';
+import { type MessageCost, malformedMessage } from '../message-limits.js';
 import type { MessageMemory } from './message-memory.js';
 import type { LaneProtocol } from './protocols.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
@@ -15,18 +14,19 @@ import type { RequestEnvelopes } from './request-envelopes.js';
 const waits = Symbol('waits');
 /** An envelope was taken that holds no message. */
 const nothing = Symbol('nothing');
-type Read<T> = (bytes: Uint8Array) => T | Promise<T>;
+/** Makes something of a message. If it decodes the message, it must charge `cost` first, as `messageReader` does. */
+type Read<T> = (bytes: Uint8Array, cost: MessageCost) => T | Promise<T>;
 /** A message, or undefined at the end. */
 type Step<T> = T | undefined | typeof waits | typeof nothing;
 
 export class RequestMessages {
   readonly envelopes: RequestEnvelopes;
   readonly #protocol: LaneProtocol;
-  readonly #compression: Compression | null;
+  /** The request names gzip as its encoding. */
+  readonly #isGzip: boolean;
   readonly #memory: MessageMemory;
-  /** Messages above `laneHeldBytesMax` are charged to it until they are released. */
-  readonly #held: HeldBytes;
-  #heldBytes = 0;
+  /** Has each message until the next one begins, or until `release`. */
+  readonly #cost: MessageCost;
   /** The head of a message has been read, but not all of its bytes. */
   #isInside = false;
   /** The runs of the message under way. */
@@ -37,13 +37,13 @@ export class RequestMessages {
   constructor(
     envelopes: RequestEnvelopes,
     protocol: LaneProtocol,
-    compression: Compression | null,
-    { memory, held }: { readonly memory: MessageMemory; readonly held: HeldBytes },
+    isGzip: boolean,
+    { memory, cost }: { readonly memory: MessageMemory; readonly cost: MessageCost },
   ) {
-    this.#held = held;
+    this.#cost = cost;
     this.envelopes = envelopes;
     this.#protocol = protocol;
-    this.#compression = compression;
+    this.#isGzip = isGzip;
     this.#memory = memory;
   }
 
@@ -71,7 +71,7 @@ export class RequestMessages {
       const head = this.envelopes.nextHead();
       if (head === undefined) return waits;
       if (!head) return undefined;
-      this.#giveBack();
+      this.#cost.release();
       this.#isInside = true;
     }
     if (!this.gather()) return waits;
@@ -107,24 +107,14 @@ export class RequestMessages {
 
   /** Gives back the memory of the last message. Its bytes, and what was decoded from them, must not be used any more. */
   release(): void {
-    this.#giveBack();
+    this.#cost.release();
     if (this.#joined !== undefined) this.#memory.release(this.#joined);
     this.#joined = undefined;
   }
 
-  #hold(bytes: number): void {
-    this.#held.take(bytes);
-    this.#heldBytes += bytes;
-  }
-
-  #giveBack(): void {
-    this.#held.give(this.#heldBytes);
-    this.#heldBytes = 0;
-  }
-
   /** Begins the gathering of a message whose first bytes were taken already. */
   begin(taken: Uint8Array): void {
-    this.#giveBack();
+    this.#cost.release();
     this.#runs = new RunList();
     if (taken.length > 0) this.#runs.push(taken);
   }
@@ -135,8 +125,7 @@ export class RequestMessages {
     while (envelopes.reader.remaining > 0) {
       const run = envelopes.nextRun(envelopes.reader.remaining);
       if (run === undefined) return false;
-      // Shorter messages are not charged: every stream may hold that much.
-      if (envelopes.reader.length > limits.laneHeldBytesMax) this.#hold(run.length);
+      this.#cost.add(run.length);
       this.#runs.push(run);
     }
     return true;
@@ -150,18 +139,11 @@ export class RequestMessages {
     this.#joined = runs.length === 1 ? undefined : bytes;
     this.#runs = new RunList();
     const isEnd = this.#protocol.endFlag !== 0 && (flags & this.#protocol.endFlag) === this.#protocol.endFlag;
-    if ((flags & compressedFlag) === 0) return isEnd ? undefined : read(bounded(bytes));
-    return this.#decompress(bytes).then((plain) => {
-      this.#hold(plain.length);
-      return isEnd ? undefined : read(bounded(plain));
-    });
-  }
-
-  async #decompress(bytes: Uint8Array): Promise<Uint8Array> {
-    if (this.#compression === null) {
+    if ((flags & compressedFlag) === 0) return isEnd ? undefined : read(bytes, this.#cost);
+    if (!this.#isGzip) {
       throw new ConnectError('received compressed envelope, but do not know how to decompress', Code.Internal);
     }
-    return this.#compression.decompress(bytes as Uint8Array<ArrayBuffer>, limits.requestMessageBytesMax);
+    return this.#cost.gunzip(bytes).then((plain) => (isEnd ? undefined : read(plain, this.#cost)));
   }
 
   #change(): Promise<void> {
@@ -179,18 +161,16 @@ function miscounted(how: string): ConnectError {
   return new ConnectError(`protocol error: ${how}`, Code.Unimplemented);
 }
 
-function bounded(bytes: Uint8Array): Uint8Array {
-  if (bytes.length > limits.requestMessageBytesMax) throw tooLarge(bytes.length);
-  return bytes;
-}
-
 /** A function that decodes messages of one type, and fails with the same error as the general handler. */
-export function messageReader<D extends DescMessage>(schema: D): (bytes: Uint8Array) => MessageShape<D> {
-  return (bytes) => {
+export function messageReader<D extends DescMessage>(
+  schema: D,
+): (bytes: Uint8Array, cost: MessageCost) => MessageShape<D> {
+  return (bytes, cost) => {
+    cost.addFields(bytes, schema);
     try {
       return fromBinary(schema, bytes);
     } catch (error) {
-      throw new ConnectError(`parse binary: ${error instanceof Error ? error.message : error}`, Code.Internal);
+      throw malformedMessage(error);
     }
   };
 }

@@ -7,6 +7,7 @@ import { UploadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb
 import type { BatchBuffers } from '../../flow/batch-buffers.js';
 import { BatchedSource, type BatchFeed } from '../../flow/batched-source.js';
 import { chunkOf, refuseExcess } from '../blobs/upload.js';
+import type { MessageCost } from '../message-limits.js';
 import { ChunkPrefix, type MessagePrefix } from './chunk-prefix.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
@@ -16,14 +17,14 @@ const readRequest = messageReader(UploadRequestSchema);
 export interface ChunkMessageForm {
   newPrefix(): MessagePrefix;
   /** The chunk in a message that has to be decoded as a whole. */
-  readChunk(message: Uint8Array): Uint8Array;
+  readChunk(message: Uint8Array, cost: MessageCost): Uint8Array;
   /** Bytes that came before the first of these messages. */
   readonly first?: Uint8Array | undefined;
 }
 
 const uploadRequests: ChunkMessageForm = {
   newPrefix: () => new ChunkPrefix(),
-  readChunk: (message) => chunkOf(readRequest(message)),
+  readChunk: (message, cost) => chunkOf(readRequest(message, cost)),
 };
 
 /** What the next byte belongs to. */
@@ -112,7 +113,7 @@ export class UploadChunks implements BatchFeed {
       }
       case 'message': {
         if (!this.#messages.gather()) return false;
-        const decoded = this.#messages.decode((message) => this.#form.readChunk(message));
+        const decoded = this.#messages.decode(this.#form.readChunk);
         if (decoded instanceof Promise) {
           this.#place = 'decompressing';
           decoded.then(

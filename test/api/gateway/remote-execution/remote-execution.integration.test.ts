@@ -11,6 +11,7 @@ import { createGrpcTransport } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hasZstd } from '../../../../src/api/gateway/remote-execution/zstd.js';
 import { hashHex } from '../../../../src/base/digest.js';
+import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/blake3/hasher.js';
 import {
   ActionCache,
@@ -52,7 +53,8 @@ function remoteExecutionTests(lane: boolean): void {
   beforeAll(async () => {
     data = await mkdtemp(join(tmpdir(), 'cairn-remote-'));
     served = await serve(undefined, { data, lane, gateways: ['bazel'] });
-    const transport = createGrpcTransport({ baseUrl: served.url });
+    // By default Node's client refuses to hold more than 10 MB for a connection.
+    const transport = createGrpcTransport({ baseUrl: served.url, nodeOptions: { maxSessionMemory: 256 } });
     bytes = createClient(ByteStream, transport);
     storage = createClient(ContentAddressableStorage, transport);
     results = createClient(ActionCache, transport);
@@ -214,6 +216,58 @@ function remoteExecutionTests(lane: boolean): void {
       await update({});
       expect((await get()).outputFiles).toEqual([]);
     });
+  });
+
+  it('takes a batch of the advertised size however many blobs it has, and refuses a larger one for good', async () => {
+    const blobs = Array.from({ length: 5000 }, (_, index) => Buffer.from(`tiny ${index}`));
+    const digests = blobs.map((blob) => digestOf(blob));
+    const written = await storage.batchUpdateBlobs({
+      requests: blobs.map((data) => ({ digest: digestOf(data), data })),
+    });
+    expect(written.responses.map(({ status }) => status?.code)).toEqual(blobs.map(() => 0));
+    const { responses } = await storage.batchReadBlobs({ digests });
+    expect(responses.map(({ data }) => Buffer.from(data).toString())).toEqual(blobs.map(String));
+    for (const size of [(16 << 20) + 1, 18_000_000]) {
+      const data = Buffer.alloc(size);
+      expect(await code(storage.batchUpdateBlobs({ requests: [{ digest: digestOf(data), data }] }))).toBe(
+        'InvalidArgument',
+      );
+      expect(await code(storage.batchReadBlobs({ digests: [digestOf(data)] }))).toBe('InvalidArgument');
+    }
+  });
+
+  it('reports success for a result and a directory that are larger than other responses', async () => {
+    const digest = digestOf(new Uint8Array(0));
+    const files = Array.from({ length: 45_000 }, () => ({ digest: { ...digest, sizeBytes: 1n << 30n } }));
+    const directory = toBinary(DirectorySchema, create(DirectorySchema, { files }));
+    expect(directory.length).toBeGreaterThan(limits.answerBytesMax);
+    await write(directory, { pieceBytes: 1 << 20 });
+    const counts: number[] = [];
+    for await (const { directories } of storage.getTree({ rootDigest: digestOf(directory) })) {
+      counts.push(...directories.map(({ files }) => files.length));
+    }
+    expect(counts).toEqual([files.length]);
+    const action = { actionDigest: digestOf(randomBytes(8)) };
+    const actionResult = { outputFiles: files.map(() => ({ digest })) };
+    expect(await code(results.updateActionResult({ ...action, actionResult }))).toBe('ok');
+    expect((await results.getActionResult(action)).outputFiles).toHaveLength(files.length);
+  });
+
+  it('refuses to decode a stored message of millions of fields', async () => {
+    const fields = Buffer.alloc(2 * limits.storedMessageFieldsCountMax + 2, '\x78\0');
+    await write(fields, { pieceBytes: 1 << 20 });
+    const pages = storage.getTree({ rootDigest: digestOf(fields) })[Symbol.asyncIterator]();
+    expect(await code(pages.next())).toBe('InvalidArgument');
+  });
+
+  it('names the hash function of a digest that does not match', async () => {
+    const digest = digestOf(Buffer.from('other'));
+    const { responses } = await storage.batchUpdateBlobs({ requests: [{ digest, data: Buffer.from('bytes') }] });
+    expect(responses[0]?.status?.message).toMatch(/^the bytes are sha256:/);
+    const large = randomBytes(300_000);
+    await expect(write(large, { digest: digestOf(randomBytes(300_000)) })).rejects.toThrow(
+      `sha256:${digestOf(large).hash}`,
+    );
   });
 
   it('tells all directories of a tree', async () => {

@@ -156,7 +156,7 @@ describe('a JSON body', () => {
     { name: 'deep and closed', body: '['.repeat(400_000) + ']'.repeat(400_000), status: 400 },
     {
       name: 'deep where it is looked at',
-      body: `{"numbers": ${'['.repeat(400_000)}${']'.repeat(400_000)}}`,
+      body: `{"numbers": ${'['.repeat(60_000)}${']'.repeat(60_000)}}`,
       status: 400,
       parameter: 'numbers',
     },

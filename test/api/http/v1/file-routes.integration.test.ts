@@ -313,7 +313,7 @@ describe('what is known of a file', () => {
     { method: 'POST', path: '/versions/1/restore' },
     { method: 'DELETE', path: '' },
   ])('is an error where there is none: $method …$path', async ({ method, path }) => {
-    for (const id of ['f_0123456789abcdef', 'x', '%00', 'f_'.padEnd(3000, '0')]) {
+    for (const id of ['f_0123456789abcdef', 'x', '%00', 'f_'.padEnd(1000, '0')]) {
       const answer = await server.ask(method, `/api/v1/files/${id}${path}`);
       expect(answer.status).toBe(404);
       if (method === 'HEAD') continue;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { EnvelopeReader } from '../../../../src/api/rpc/lane/envelope-reader.js';
+import { messageLimitsOf } from '../../../../src/api/rpc/message-limits.js';
 import { envelopeOf } from '../../../../src/base/envelope.js';
 import { limits } from '../../../../src/base/limits.js';
 import { itRandom } from '../../../support/it-random.js';
@@ -26,7 +27,7 @@ describe('EnvelopeReader', () => {
       message: random.bytes(random.pick([0, 1, 4, 5, 6, 300])),
     }));
     const bytes = Buffer.concat(want.map(({ flags, message }) => envelopeOf(message, flags)));
-    const reader = new EnvelopeReader();
+    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const got: { flags: number; runs: Uint8Array[] }[] = [];
     for (const piece of randomSplit(random, bytes, random.pick([1, 3, 7, 100, 2000]))) {
       reader.push(piece);
@@ -39,7 +40,7 @@ describe('EnvelopeReader', () => {
 
   it('hands out the bytes that came, not copies of them', () => {
     const piece = envelopeOf(new Uint8Array(100));
-    const reader = new EnvelopeReader();
+    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(piece);
     expect(reader.readHead()).toBe(true);
     expect(reader.takeRun(60)?.buffer).toBe(piece.buffer);
@@ -47,7 +48,7 @@ describe('EnvelopeReader', () => {
   });
 
   it.each([1, 4, 5, 9])('knows that %i bytes of ten end inside an envelope', (count) => {
-    const reader = new EnvelopeReader();
+    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     reader.push(envelopeOf(new Uint8Array(5)).subarray(0, count));
     const got: { flags: number; runs: Uint8Array[] }[] = [];
     readAll(reader, got);
@@ -55,10 +56,10 @@ describe('EnvelopeReader', () => {
   });
 
   it('refuses a message that is too large by its head alone', () => {
-    const reader = new EnvelopeReader();
+    const reader = new EnvelopeReader(messageLimitsOf('zako.v1.transport.Transport/Upload'));
     const head = Buffer.alloc(5);
     head.writeUInt32BE(limits.requestMessageBytesMax + 1, 1);
     reader.push(head);
-    expect(() => reader.readHead()).toThrow('larger than');
+    expect(() => reader.readHead()).toThrow('at most');
   });
 });

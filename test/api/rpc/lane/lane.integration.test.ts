@@ -1,5 +1,6 @@
 // What the lane does that the stock handler does not, or does later; everything else is in the differential test.
 
+import { once } from 'node:events';
 import { type ClientHttp2Stream, connect } from 'node:http2';
 import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
@@ -18,6 +19,7 @@ import {
   UploadRequestSchema,
 } from '../../../../src/gen/zako/v1/transport/transport_pb.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
+import { ManualClock } from '../../../support/manual-clock.js';
 import { type GivenParts, startRpcServer } from '../rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];
@@ -79,9 +81,10 @@ describe('the lane', () => {
     const { stream, server } = await open('Upload', { clock: { ...systemClock, after } });
     stream.write(encode(chunkMessage(new Uint8Array(10))));
     expect(await status(stream)).toBe(Code.FailedPrecondition);
-    await expect.poll(() => waits).toMatchObject([{ milliseconds: limits.lingerSilentMilliseconds }]);
+    const lingering = () => waits.filter(({ milliseconds }) => milliseconds === limits.lingerSilentMilliseconds);
+    await expect.poll(lingering).toHaveLength(1);
     expect(server.calls).toEqual([]);
-    waits[0]!.callback();
+    lingering()[0]!.callback();
     await expect.poll(() => server.calls).toMatchObject([{ code: 'failed_precondition' }]);
   });
 
@@ -93,7 +96,7 @@ describe('the lane', () => {
         if (milliseconds !== limits.stalledBodyMillisecondsMax) return systemClock.after(milliseconds, callback);
         lookAgain = callback;
         return () => {
-          lookAgain = undefined;
+          if (lookAgain === callback) lookAgain = undefined;
         };
       },
     };
@@ -122,7 +125,6 @@ describe('the lane', () => {
       expect(server.calls).toEqual([]);
       lookAgain!();
       expect(await answered).toBe(Code.DeadlineExceeded);
-      expect(lookAgain).toBeUndefined();
       expect(await server.parts.store.usage()).toMatchObject({ blobs: 0 });
     });
 
@@ -137,7 +139,50 @@ describe('the lane', () => {
       await expect.poll(() => lookAgain).toBeDefined();
       // Nobody reads the stream. Looked at often enough, there is a time in which nothing has moved.
       await expect.poll(() => lookAgain?.() ?? server.calls).toMatchObject([{ code: 'deadline_exceeded' }]);
-      expect(lookAgain).toBeUndefined();
+    });
+
+    describe.each([true, false])('a request (on the lane: %s)', (withLane) => {
+      async function begin(path: string, sent: Uint8Array) {
+        const clock = new ManualClock();
+        const server = await startRpcServer({ clock, withLane });
+        const session = connect(server.baseUrl);
+        cleanUps.push(() => server.stop());
+        cleanUps.push(() => session.destroy());
+        const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+        stream.on('error', () => {}).write(sent);
+        let code: number | undefined;
+        void status(stream).then((ended) => {
+          code = ended;
+        });
+        const codeLater = () => {
+          clock.advance(limits.stalledBodyMillisecondsMax);
+          return code;
+        };
+        return { server, stream, codeLater };
+      }
+      const negotiate = '/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs';
+      const half = envelopeOf(new Uint8Array(100_000)).subarray(0, 50_000);
+
+      it.each([
+        { name: 'before its message', path: '/cairn.v1.BlobService/BatchWrite', sent: new Uint8Array(0) },
+        { name: 'inside its message', path: '/cairn.v1.BlobService/BatchWrite', sent: half },
+        { name: 'before its end', path: '/cairn.v1.BlobService/FindMissing', sent: envelopeOf(new Uint8Array(0)) },
+        { name: 'before the first message of an upload', path: '/zako.v1.transport.Transport/Upload', sent: half },
+        { name: 'inside a message of a two-way stream', path: negotiate, sent: half },
+      ])('$name', async ({ path, sent }) => {
+        const { server, codeLater } = await begin(path, sent);
+        await expect.poll(codeLater).toBe(Code.DeadlineExceeded);
+        await expect.poll(() => server.parts.messageBudget.takenBytes).toBe(0);
+      });
+
+      it('but not a two-way stream between its messages', async () => {
+        const empty = envelopeOf(new Uint8Array(0));
+        const { stream, codeLater } = await begin(negotiate, empty);
+        await once(stream, 'data');
+        for (let check = 0; check < 4; check++) codeLater();
+        stream.end(empty);
+        expect(await status(stream)).toBe(0);
+      });
     });
 
     it.each([true, false])('a large answer: it is no longer counted (on the lane: %s)', async (withLane) => {
@@ -157,8 +202,7 @@ describe('the lane', () => {
       await new Promise((resolve) => stream.once('response', resolve));
       await expect.poll(() => lookAgain).toBeDefined();
       expect(messageBudget.takenBytes).toBeGreaterThanOrEqual(1_000_000);
-      lookAgain!();
-      await expect.poll(() => server.calls.length).toBe(1);
+      await expect.poll(() => lookAgain?.() ?? server.calls.length).toBe(1);
       expect(messageBudget.takenBytes).toBe(0);
     });
   });
@@ -227,7 +271,7 @@ describe.each([
   { name: 'the lane', withLane: true },
   { name: 'the stock handler', withLane: false },
 ])('messages of $name', ({ withLane }) => {
-  const budgetBytes = 200_000;
+  const budgetBytes = 600_000;
 
   async function start() {
     const store = new MemoryStore();

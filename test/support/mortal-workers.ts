@@ -1,0 +1,24 @@
+// Lets a test kill a worker thread of a real server, by an exception that nothing catches.
+
+import { once } from 'node:events';
+import { connect } from 'node:net';
+
+const header = 'x-kill-worker';
+
+const preload = `
+  import { subscribe } from 'node:diagnostics_channel';
+  import { isMainThread } from 'node:worker_threads';
+  if (!isMainThread) subscribe('http.server.request.start', ({ request }) => {
+    if ('${header}' in request.headers) throw new Error('a defect');
+  });`;
+
+/** The environment for a server in a process of its own. */
+export const mortalWorkers = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
+
+/** Resolves when the worker that got the connection is dead. */
+export async function killWorker(url: string): Promise<void> {
+  const { hostname, port } = new URL(url);
+  const socket = connect(Number(port), hostname).on('error', () => {});
+  socket.write(`GET /healthz HTTP/1.1\r\nHost: localhost\r\n${header}: 1\r\n\r\n`);
+  await once(socket.resume(), 'close').catch(() => {});
+}
