@@ -1,0 +1,90 @@
+// The fast path for GETs of HTTP/1.1, against Node's parser. Whatever bytes the fast path takes for a GET, Node must read as exactly that
+// one request. Otherwise a proxy and Cairn could disagree about where a request ends.
+
+import { createServer, type IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect } from 'vitest';
+import { PlainGets } from '../../src/api/port/plain-gets.js';
+import { hashHex } from '../../src/base/digest.js';
+import { itRandom } from '../support/it-random.js';
+import type { SeededRandom } from '../support/random.js';
+import { rethrow } from '../support/stream-memory.js';
+import { mutateBytes } from './fuzzing.js';
+
+interface Read {
+  readonly url: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+}
+
+const line = `GET /blobs/${'ab'.repeat(32)} HTTP/1.1\r\n`;
+const headers = ['Accept: */*', 'range: bytes=10-99', 'Range:bytes=0-0', 'Connection: keep-alive', 'x-a:\t b '];
+const oddHeaders = ['Content-Length: 3', 'Transfer-Encoding: chunked', 'host: b', ' folded', 'a : b', ''];
+const oddEnds = ['\n', '\r', '\r\r\n', '\n\r', '\r\n\r\n', '\r\n '];
+
+function fuzzedRequest(random: SeededRandom): Uint8Array {
+  const lines = Array.from({ length: random.below(4) }, () => random.pick(random.chance(0.9) ? headers : oddHeaders));
+  lines.splice(random.below(lines.length + 1), 0, 'Host: localhost');
+  lines.splice(random.chance(0.9) ? lines.length : random.below(lines.length), 0, '');
+  const head = Buffer.from(lines.map((text) => text + (random.chance(0.95) ? '\r\n' : random.pick(oddEnds))).join(''));
+  const request = Buffer.concat([Buffer.from(line), random.chance(0.3) ? mutateBytes(random, head) : head]);
+  return random.chance(0.05) ? mutateBytes(random, request) : request;
+}
+
+async function feed(serve: (socket: Socket) => void, bytes: Uint8Array): Promise<void> {
+  const socket = new Duplex({ read() {}, write: (_piece, _encoding, done) => done() });
+  serve(Object.assign(socket, { setTimeout() {}, destroySoon() {} }) as unknown as Socket);
+  socket.push(bytes);
+  await nextTurn();
+  socket.destroy();
+}
+
+async function readByFastPath(bytes: Uint8Array): Promise<Read | undefined> {
+  let read: Read | undefined;
+  let admitted: IncomingHttpHeaders = {};
+  const listener: ConstructorParameters<typeof PlainGets>[0] = {
+    admits(given) {
+      admitted = given;
+      // As the server does with a second range, or one in another spelling.
+      return given.range === undefined;
+    },
+    answer({ hash, range }) {
+      const asked = range && { range: `bytes=${range.start}-${range.end - 1}` };
+      read = { url: `/blobs/${hashHex(hash)}`, headers: { ...admitted, ...asked } };
+      return true;
+    },
+  };
+  await feed((socket) => new PlainGets(listener, () => {}, rethrow).serve(socket), bytes);
+  return read;
+}
+
+/** Another request follows the bytes: Node finds it only if they end where a request ends. */
+async function readByNode(bytes: Uint8Array): Promise<Read[]> {
+  const reads: Read[] = [];
+  const server = createServer(({ url, headers }) => {
+    const range = headers.range?.replace(/\d+/g, (digits) => String(Number(digits))).toLowerCase();
+    reads.push({ url, headers: { ...headers, ...(range && { range }) } });
+  });
+  await feed((socket) => server.emit('connection', socket), Buffer.concat([bytes, Buffer.from(next)]));
+  return reads;
+}
+
+const next = 'GET /next HTTP/1.1\r\nHost: a\r\n\r\n';
+let takenCount = 0;
+
+itRandom(
+  'what the fast path takes for a GET is that GET for Node too',
+  2000,
+  async (random) => {
+    const bytes = fuzzedRequest(random);
+    const read = await readByFastPath(bytes);
+    if (read === undefined) return;
+    takenCount++;
+    expect(await readByNode(bytes), JSON.stringify(Buffer.from(bytes).toString('latin1'))).toEqual([
+      read,
+      { url: '/next', headers: { host: 'a' } },
+    ]);
+  },
+  () => expect(takenCount).toBeGreaterThan(200),
+);

@@ -1,0 +1,39 @@
+// The reader of S3's XML. It reads a document as it was written, in every spelling, and refuses a damaged one cleanly or reads something
+// that can be written and read again.
+
+import { expect } from 'vitest';
+import { encodeXml, parseXml, type XmlElement } from '../../src/objects/s3/xml.js';
+import { itRandom } from '../support/it-random.js';
+import type { SeededRandom } from '../support/random.js';
+import { answerOf, mutateText } from './fuzzing.js';
+
+function randomElement(random: SeededRandom, depth: number): XmlElement {
+  const children = Array.from({ length: depth > 0 ? random.below(4) : 0 }, () => randomElement(random, depth - 1));
+  const text = children.length > 0 ? '' : mutateText(random, ['log/0001', ']]>', '&amp;'], '<>&"\'é ;#');
+  return { name: random.pick(['Key', 'Contents', 'ETag', 'a.b-c']), text, children };
+}
+
+function written(random: SeededRandom, { name, text, children }: XmlElement): string {
+  const tag = random.pick(['', '', 's3:']) + name;
+  const attributes = random.pick(['', '', ' xmlns="http://example.com/doc/"', "\n a = '>' b=\"'\" "]);
+  const spellings = [encodeXml(text), text.replaceAll('&', '&amp;').replaceAll('<', '&#x3C;')];
+  if (!text.includes(']]>')) spellings.push(`<![CDATA[${text}]]>`);
+  const inner = random.pick(spellings) + children.map((child) => written(random, child)).join('');
+  if (inner === '' && random.chance(0.5)) return `<${tag}${attributes}/>`;
+  return `<${tag}${attributes}>${random.pick(['', '', '<!-- <a> -->'])}${inner}</${tag}>`;
+}
+
+itRandom('a document', 300, (random) => {
+  const root = randomElement(random, 3);
+  expect(parseXml(`<?xml version="1.0" encoding="UTF-8"?>\n${written(random, root)}\n`)).toEqual(root);
+});
+
+itRandom('a damaged document', 1000, (random) => {
+  const samples = [written(random, randomElement(random, 2)), '<!DOCTYPE a [<!ENTITY b "c">]>', '&#1114112;'];
+  const document = mutateText(random, [samples[0]!, ...samples], '<>/&;#x"= !-[]?a');
+  const root = answerOf(() => parseXml(document), 'invalid_argument');
+  if (root === undefined) return;
+  const plain = ({ name, text, children }: XmlElement): string =>
+    `<p:${name}>${encodeXml(text)}${children.map(plain).join('')}</p:${name}>`;
+  expect(parseXml(plain(root))).toEqual(root);
+});
