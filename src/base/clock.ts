@@ -5,17 +5,20 @@ export interface Clock {
   now(): number;
   /** Milliseconds that only ever grow, from an arbitrary start. For measuring. */
   monotonic(): number;
-  /** Calls back once after the given time, without keeping the process alive. Returns a function that cancels the call. */
-  after(milliseconds: number, callback: () => void): () => void;
+  /**
+   * Calls back once after the given time. Returns a function that cancels the call. The timer keeps the process alive only with
+   * `keepsAlive`: timeouts and periodic upkeep must not, but a timer that a caller waits for must.
+   */
+  after(milliseconds: number, callback: () => void, keepsAlive?: boolean): () => void;
 }
 
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
-  after(milliseconds, callback) {
+  after(milliseconds, callback, keepsAlive = false) {
     const timer = setTimeout(callback, milliseconds);
     // In browsers the timer is a number.
-    if (typeof timer === 'object') timer.unref();
+    if (!keepsAlive && typeof timer === 'object') timer.unref();
     return () => clearTimeout(timer);
   },
 };
@@ -47,7 +50,10 @@ export function formatTime(milliseconds: number): string {
 export const nextTurn: (callback: () => void) => void =
   typeof setImmediate === 'function' ? setImmediate : (callback) => setTimeout(callback, 0);
 
-/** Resolves when the given clock has advanced that far, or when the signal aborts. */
+/**
+ * Resolves when the given clock has advanced that far, or when the signal aborts. It keeps the process alive meanwhile, so a
+ * background loop must pass a signal that aborts when its owner closes.
+ */
 export function sleep(clock: Pick<Clock, 'after'>, milliseconds: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const wake = () => {
@@ -55,7 +61,7 @@ export function sleep(clock: Pick<Clock, 'after'>, milliseconds: number, signal?
       signal?.removeEventListener('abort', wake);
       resolve();
     };
-    const cancel = clock.after(milliseconds, wake);
+    const cancel = clock.after(milliseconds, wake, true);
     signal?.addEventListener('abort', wake);
     if (signal?.aborted) wake();
   });

@@ -4,7 +4,9 @@
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError, Option } from 'commander';
 import { parse, TomlError } from 'smol-toml';
+import { decodeText } from '../base/decode-text.js';
 import { CairnError } from '../base/errors.js';
+import { expandHome, takesPath } from './command/expand-home.js';
 
 /** May be given more than once, and has a list of values in the file. */
 export class RepeatableOption extends Option {}
@@ -44,9 +46,15 @@ export function applyConfigFile(command: Command, path: string): void {
 function readSettings(path: string): Setting[] {
   let text: string;
   try {
-    text = readFileSync(path, 'utf8');
+    text = decodeText(readFileSync(path));
   } catch (cause) {
     throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
+  }
+  if (text.includes('\0')) {
+    throw new CairnError(
+      'invalid_argument',
+      `${path} is binary, or UTF-16 without a byte order mark: save it as UTF-8`,
+    );
   }
   try {
     parse(text);
@@ -92,12 +100,21 @@ function flagsFor(option: Option, name: string, value: unknown): string[] {
   const takesList = option instanceof RepeatableOption;
   const values: unknown[] = takesList && Array.isArray(value) ? value : [value];
   return values.map((each) => {
-    if ((takesText && typeof each === 'string') || (takesNumber && typeof each === 'number'))
-      return `--${name}=${each}`;
+    if (takesText && typeof each === 'string') return `--${name}=${textFor(option, name, each)}`;
+    if (takesNumber && typeof each === 'number') return `--${name}=${each}`;
     const kinds = [isSwitch && 'true or false', takesNumber && 'a number', takesText && 'a text in quotes'];
     const list = takesList ? ', or a list of them' : '';
     throw new CairnError('invalid_argument', `${name} must be ${kinds.filter(Boolean).join(' or ')}${list}`);
   });
+}
+
+/** Throws `invalid_argument` for text that was not valid in the file's encoding. */
+function textFor(option: Option, name: string, text: string): string {
+  if (text.includes('\ufffd')) {
+    const advice = 'save the file as UTF-8, or convert it, as by iconv -f WINDOWS-1252 -t UTF-8';
+    throw new CairnError('invalid_argument', `the value of ${name}, ${JSON.stringify(text)}, is not UTF-8: ${advice}`);
+  }
+  return takesPath(option) ? expandHome(text) : text;
 }
 
 /** Throws `invalid_argument` with the words that the command line would be refused with. */

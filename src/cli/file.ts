@@ -164,7 +164,7 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
   for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {
     const name = flags.name ?? ownName;
     const { size, mtimeMs } = await ordinaryFile(path);
-    const progress = context.startProgress(name);
+    const progress = context.startProgress(formatPath(name));
     progress.expect(size);
     let before = 0;
     try {

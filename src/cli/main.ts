@@ -4,6 +4,8 @@ import { Command, CommanderError } from 'commander';
 import { version } from '../server/version.js';
 import { addSharedOptions } from './command/command-context.js';
 import { exitCodes, exitCodesHelp } from './command/exit-codes.js';
+import { expandHomeInOptions } from './command/expand-home.js';
+import { runToEnd } from './command/run-to-end.js';
 
 /** In the order of the help. Only the command that is asked for is loaded: loading all takes longer than most commands run. */
 const commands: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
@@ -59,6 +61,7 @@ async function createProgram(name: string | undefined): Promise<Command> {
     .description('A content-addressable blob store: blobs by their BLAKE3 digest.')
     .version(version, '--version')
     .exitOverride()
+    .hook('preAction', (_program, command) => expandHomeInOptions(command))
     .configureOutput({ writeOut: (text) => void import('./terminal/print.js').then(({ print }) => print(text)) })
     .showHelpAfterError('(see cairn --help)')
     .addHelpText('after', exitCodesHelp);
@@ -79,4 +82,4 @@ export async function main(argv: readonly string[]): Promise<void> {
 
 // If standard error cannot be written, such as to a file on a full disk, the command goes on.
 process.stderr.on('error', () => {});
-await main(process.argv.slice(2));
+await runToEnd(() => main(process.argv.slice(2)));

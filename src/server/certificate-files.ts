@@ -6,6 +6,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext } from 'node:tls';
 import type { Certificates } from '../api/port/tls-end.js';
 import { type Clock, parseTime } from '../base/clock.js';
+import { decodeText } from '../base/decode-text.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { TlsFiles } from './config.js';
@@ -78,7 +79,7 @@ async function stamp({ cert, key, clientCa }: TlsFiles): Promise<string> {
 }
 
 async function read(files: TlsFiles): Promise<Certificates> {
-  const content = (path: string) => about(path, () => readFile(path));
+  const content = (path: string) => about(path, async () => Buffer.from(decodeText(await readFile(path))));
   const [cert, key, clientCa] = await Promise.all([
     content(files.cert),
     content(files.key),

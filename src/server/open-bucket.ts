@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { decodeText } from '../base/decode-text.js';
 import type { BlobHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { diskSpaceOf } from '../base/node/disk-space.js';
@@ -109,7 +110,7 @@ export const surroundings = {
   homeDirectory: homedir(),
   async readTextFile(path: string): Promise<string | undefined> {
     try {
-      return await readFile(path, 'utf8');
+      return decodeText(await readFile(path));
     } catch (cause) {
       if (systemCode(cause) === 'ENOENT') return undefined;
       throw new CairnError('invalid_argument', `${path} cannot be read`, { cause });

@@ -1,5 +1,5 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterEach, beforeEach, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true }));
 
 /** The settings of `cairn serve` with these flags, without and with the file. */
-async function settings(text: string, flags: readonly string[] = []): Promise<Record<string, unknown>> {
+async function settings(text: string | Uint8Array, flags: readonly string[] = []): Promise<Record<string, unknown>> {
   await writeFile(path, text);
   const program = new Command();
   addServeCommand(program);
@@ -105,4 +105,29 @@ it('understands the example of the manual', async () => {
 
 it('refuses a file that is not there', () => {
   expect(() => applyConfigFile(new Command(), join(directory, 'none'))).toThrow(/none cannot be read/);
+});
+
+const french = '# réglages\r\ndata = "données"\r\n';
+
+it.each([
+  { name: 'UTF-8 with a byte order mark', bytes: Buffer.from(`\ufeff${french}`) },
+  { name: 'UTF-16LE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le') },
+  { name: 'UTF-16BE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le').swap16() },
+  { name: 'Windows-1252 in a comment alone', bytes: Buffer.from('# réglages\ndata = "donn\\u00e9es"', 'latin1') },
+])('reads $name', async ({ bytes }) => {
+  expect(await settings(bytes)).toMatchObject({ data: 'données' });
+});
+
+it.each([
+  { name: 'Windows-1252 in a value', bytes: Buffer.from(french, 'latin1'), says: /:2: the value of data.*not UTF-8/ },
+  { name: 'UTF-16 without a byte order mark', bytes: Buffer.from(french, 'utf16le'), says: /UTF-16 without/ },
+])('refuses $name, and names the cause', async ({ bytes, says }) => {
+  await expect(settings(bytes)).rejects.toThrow(says);
+});
+
+it('expands ~ in paths, and nowhere else', async () => {
+  expect(await settings('data = "~/cairn"\netcd-prefix = "~/cairn"')).toMatchObject({
+    data: join(homedir(), 'cairn'),
+    etcdPrefix: '~/cairn',
+  });
 });

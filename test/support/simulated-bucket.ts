@@ -194,7 +194,11 @@ export class SimulatedBucket {
   #clockOf(): Clock {
     if (this.#bug !== 'a node takes itself for alive for ever') return this.clock;
     // Leases are measured by this clock alone.
-    return { now: this.clock.now, after: (...alarm) => this.clock.after(...alarm), monotonic: () => 0 };
+    return {
+      now: this.clock.now,
+      after: (milliseconds, callback) => this.clock.after(milliseconds, callback),
+      monotonic: () => 0,
+    };
   }
 
   /** Calls of a process that was killed have no effect any more, and no answer. Those of a frozen one come later. */

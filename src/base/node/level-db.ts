@@ -290,10 +290,9 @@ export class LevelDb implements LevelReader {
    */
   async #quiet(): Promise<void> {
     if (this.#readers === 0) return;
-    await new Promise<void>((resolve) => {
-      this.#onQuiet = resolve;
-      this.#clock.after(limits.levelQuietMillisecondsMax, resolve);
-    });
+    const quiet = new AbortController();
+    this.#onQuiet = () => quiet.abort();
+    await sleep(this.#clock, limits.levelQuietMillisecondsMax, quiet.signal);
   }
 
   async #reopen(rows: RefusedRows): Promise<void> {

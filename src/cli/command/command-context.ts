@@ -6,13 +6,13 @@ import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
+import { escapeControls } from '../terminal/escape-controls.js';
 import { isStandardOutput, openOutput, standardOutput } from '../terminal/open-output.js';
 import { isReaderGone, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
 import { exitCodeFor, exitCodes } from './exit-codes.js';
-import { keepProcessAlive } from './keep-process-alive.js';
 
 export interface CommandContext {
   readonly client: CairnClient;
@@ -61,12 +61,12 @@ export async function runCommand(
     stopping.abort();
   };
   const output = new Output(standardOutput(), onFailure('standard output'));
-  const report = (error: unknown, fields: object = {}) => {
+  const writeError = (line: string) => {
     output.beforeWrite();
-    process.stderr.write(
-      `${json ? errorJson(error, fields) : `cairn: ${messageOf(error)}${adviceOn(error, credentialsAdvice)}`}\n`,
-    );
+    process.stderr.write(`${escapeControls(line)}\n`);
   };
+  const report = (error: unknown, fields: object = {}) =>
+    writeError(json ? errorJson(error, fields) : `cairn: ${messageOf(error)}${adviceOn(error, credentialsAdvice)}`);
   const fail = (error: unknown, fields?: object) => {
     report(error, fields);
     if (!failed && !stopping.signal.aborted) exitCode = exitCodeFor(error);
@@ -81,7 +81,6 @@ export async function runCommand(
   process.on('SIGTERM', () => stop(exitCodes.terminated));
   // If standard error cannot be written, the work is done all the same.
   process.stderr.on('error', () => {});
-  const release = keepProcessAlive();
   try {
     const found = await connectionOf(flags);
     credentialsAdvice = found.credentialsAdvice;
@@ -101,10 +100,7 @@ export async function runCommand(
         },
         startProgress: (label, into) =>
           startProgress(label, { clock: systemClock, output, stream: process.stderr, into }),
-        note: (message, fields = {}) => {
-          output.beforeWrite();
-          process.stderr.write(`${json ? JSON.stringify({ message, ...fields }) : message}\n`);
-        },
+        note: (message, fields = {}) => writeError(json ? JSON.stringify({ message, ...fields }) : message),
         fail,
         endWith: (code) => {
           if (!failed && !stopping.signal.aborted) exitCode = code;
@@ -117,7 +113,6 @@ export async function runCommand(
   } catch (error) {
     if (!stopping.signal.aborted) fail(error);
   }
-  release();
   process.exit(exitCode);
 }
 

@@ -2,6 +2,7 @@
 
 import { readFile } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { ConnectOptions } from '../../client/connect-options.js';
@@ -80,7 +81,7 @@ export async function anonymousConnection({ server, ca, cert, key }: ConnectionF
 async function readPem(path: string | undefined): Promise<string | undefined> {
   if (path === undefined) return undefined;
   try {
-    return await readFile(path, 'utf8');
+    return decodeText(await readFile(path));
   } catch (cause) {
     throw new CairnError('invalid_argument', `${path} cannot be read: ${(cause as Error).message}`, { cause });
   }

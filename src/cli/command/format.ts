@@ -2,6 +2,7 @@
 
 import { type BlobHash, type Digest, formatHash, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { escapeControls } from '../terminal/escape-controls.js';
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
@@ -42,5 +43,5 @@ export function count(number: number, one: string, many: string): string {
 
 /** Shows a path or other name as it is; as a JSON string if something in it could be mistaken for other output. */
 export function formatPath(path: string): string {
-  return /^"|[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(path) ? JSON.stringify(path) : path;
+  return /^"|[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/u.test(path) ? escapeControls(JSON.stringify(path)) : path;
 }

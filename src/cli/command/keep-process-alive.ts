@@ -1,5 +1,4 @@
-// Timers of a clock never keep a process alive, so that one that waits with nothing open, as between two attempts, would end
-// without a word.
+// For a command that runs until it gets a signal: a signal handler does not keep a process alive.
 
 import { MessageChannel } from 'node:worker_threads';
 

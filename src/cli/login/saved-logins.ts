@@ -4,6 +4,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { addressOf } from '../../client/address.js';
 import { unreadable } from '../files/file-chunks.js';
@@ -82,7 +83,7 @@ async function readPrivateFile(path: string): Promise<string | undefined> {
   try {
     file = await open(path);
     const { mode } = await file.stat();
-    if ((mode & 0o077) === 0) return await file.readFile('utf8');
+    if ((mode & 0o077) === 0) return decodeText(await file.readFile());
   } catch (error) {
     if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw unreadable(path, error);

@@ -4,6 +4,7 @@
 import type { Writable } from 'node:stream';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { escapeControls } from './escape-controls.js';
 
 export class Output {
   readonly isTerminal: boolean;
@@ -21,10 +22,10 @@ export class Output {
     stream.on('error', () => {});
   }
 
-  /** Adds a line. Call `room` afterwards wherever waiting is possible. */
+  /** Adds a line; on a terminal with control characters escaped. Call `room` afterwards wherever waiting is possible. */
   line(text: string): void {
     if (this.#failed) return;
-    this.#gathered += `${text}\n`;
+    this.#gathered += `${this.isTerminal ? escapeControls(text) : text}\n`;
     if (this.isTerminal || this.#gathered.length >= limits.outputBytesMax) this.#writeGathered();
   }
 
