@@ -10,6 +10,7 @@ import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import { isLasting } from './connection-failure.js';
 import { isBrokenConnection } from './error-codes.js';
+import { closedError, PendingCalls } from './pending-calls.js';
 
 type AttemptsOptions = Readonly<Record<'retryCount' | 'retryIntervalMilliseconds', number>>;
 
@@ -28,6 +29,8 @@ export function isForOthers(failure: CairnError): boolean {
 }
 
 export class Attempts<Server> {
+  /** Closing it ends the calls that are pending, with `canceled`. */
+  readonly pending = new PendingCalls();
   readonly #servers: readonly Server[];
   readonly #options: AttemptsOptions;
   readonly #clock: Clock;
@@ -49,6 +52,7 @@ export class Attempts<Server> {
   /** Asks each server once, and then `retryCount` times again. Rejects with the error of the last attempt. */
   async call<T>(attempt: (server: Server) => Promise<T>, { mayRepeat, signal }: Repetition): Promise<T> {
     const count = this.#servers.length;
+    const wasClosed = this.pending.begin();
     const useless = new Set<number>();
     let asked = new Set<number>();
     for (let failures = 1, rounds = 0; ; failures++) {
@@ -58,6 +62,7 @@ export class Attempts<Server> {
         this.#hasMetOne = true;
         return answer;
       } catch (error) {
+        if (wasClosed()) throw closedError(error);
         const failure = signal?.aborted ? new CairnError('canceled', 'canceled', { cause: error }) : error;
         if (!(failure instanceof CairnError)) throw failure;
         this.#hasMetOne ||= !failedToConnect(failure);
@@ -86,9 +91,9 @@ export class Attempts<Server> {
     return at;
   }
 
-  /** Waits after a failure that so many earlier ones came before, the longer the more there were. */
+  /** Waits after a failure that so many earlier ones came before, the longer the more there were. `canceled` if the client is closed. */
   pause(rounds: number, signal: AbortSignal | undefined): Promise<void> {
     const range = { first: this.#options.retryIntervalMilliseconds, most: limits.clientRetryMillisecondsMax };
-    return sleep(this.#clock, backoff(rounds, range, this.#random), signal);
+    return this.pending.run(signal, (linked) => sleep(this.#clock, backoff(rounds, range, this.#random), linked));
   }
 }

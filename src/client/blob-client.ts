@@ -5,7 +5,7 @@
 import type { Transport } from '@connectrpc/connect';
 import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
 import { concatBytes, slicesOf } from '../base/bytes.js';
-import { type BlobHash, type Digest, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
+import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
@@ -13,20 +13,30 @@ import { interruptible, refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { HashEngine } from '../blake3/hash-engine.js';
+import { arrayArgument, blobArgument, type HashInput, hashArgument, isExactDigest } from './arguments.js';
 import { batchRead, batchWrite } from './batch.js';
 import type { BlobConnection } from './blob-connection.js';
 import { packBlobs, packedParts } from './blob-pack.js';
 import { called } from './called.js';
+import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
 import { download } from './download.js';
 import { isBrokenConnection, sourceError, toCairnError } from './error-codes.js';
 import { decodeTreeCheck, encodeBytes } from './message.js';
 import type { NamedTreeClient } from './named-tree-client.js';
 import { type MissingOptions, negotiate } from './negotiate.js';
-import { type PutItem, type PutManyOptions, type PutPack, type PutSummary, putMany } from './put-many.js';
+import { PendingCalls } from './pending-calls.js';
+import {
+  type PutCalls,
+  type PutItem,
+  type PutManyOptions,
+  type PutPack,
+  type PutSummary,
+  putMany,
+} from './put-many.js';
 import type { RangeOptions, ReadOptions } from './read-options.js';
 import type { Services } from './services.js';
 import type { StoredTree } from './stored-tree.js';
-import { decodeDigest, inRunsOf, isDigest } from './wire.js';
+import { decodeDigest, inRunsOf } from './wire.js';
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
@@ -49,7 +59,7 @@ export interface StatOptions extends CallOptions {
 }
 
 export interface ListAfterOptions extends CallOptions {
-  readonly after?: BlobHash | undefined;
+  readonly after?: HashInput | undefined;
   /** How many digests the first answer brings, if only few are wanted; later answers bring as many as they can. */
   readonly firstCount?: number | undefined;
   readonly partsOnly?: boolean | undefined;
@@ -57,7 +67,7 @@ export interface ListAfterOptions extends CallOptions {
 
 export interface PutOptions extends CallOptions {
   /** The digest, if it is known. A stream is then sent as it comes; otherwise it is first held in memory. */
-  readonly expect?: ExpectedBlob | undefined;
+  readonly expect?: HashInput | ExpectedBlob | undefined;
   readonly onSent?: ((bytes: number) => void) | undefined;
   /** Stores the blob as a part, which goes when nothing needs it. */
   readonly asPart?: boolean | undefined;
@@ -90,6 +100,7 @@ export interface BlobClientParts {
 }
 
 export class BlobClient {
+  protected readonly pending = new PendingCalls();
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
   #services: Promise<Services> | undefined;
@@ -119,17 +130,46 @@ export class BlobClient {
   }
 
   /** Those of the digests that the server lacks, in order. A blob of another size counts as missing. */
-  missing(digests: readonly Digest[], options: MissingOptions = {}): Promise<Digest[]> {
-    return negotiate(this.#connection.call, digests, options);
+  async missing<Input extends HashInput>(digests: readonly Input[], options: MissingOptions = {}): Promise<Input[]> {
+    const { call } = this.#connection;
+    if (Array.isArray(digests) && digests.every(isExactDigest))
+      return (await negotiate(call, digests, options)) as Input[];
+    const sized = await this.#withSizes(digests, options.signal);
+    const known = sized.filter((digest) => digest !== undefined);
+    const missing = new Set((await negotiate(call, known, options)).map(digestKey));
+    return digests.filter((_, i) => sized[i] === undefined || missing.has(digestKey(sized[i])));
+  }
+
+  /** Looks up the sizes that the caller has not given; undefined where there is no such blob. */
+  async #withSizes(digests: readonly HashInput[], signal: AbortSignal | undefined): Promise<(Digest | undefined)[]> {
+    const blobs = arrayArgument(digests, 'digests', blobArgument);
+    const bare = blobs.filter(({ size }) => size === undefined).map(({ hash }) => hash);
+    const stats = (await this.statAll(bare, false, { signal })).values();
+    return blobs.map(({ hash, size = stats.next().value?.size }) =>
+      size === undefined ? undefined : toDigest(hash, size),
+    );
   }
 
   /**
-   * Stores one blob: bytes, a stream, or a file of a web page, which is not held in memory as a whole. Throws `digest_mismatch`
-   * if the bytes are not what was expected, and `too_large` for a stream of unknown digest beyond `unnamedSourceBytesMax`.
+   * Stores one blob: bytes, text as UTF-8, a stream of either, or a file of a web page, which is not held in memory as a whole. Throws
+   * `digest_mismatch` if the bytes are not what was expected, and `too_large` for a stream of unknown digest beyond
+   * `unnamedSourceBytesMax`.
    */
-  async put(source: BlobSource | Blob, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
+  async put(source: ContentInput, { expect, ...options }: PutOptions = {}): Promise<PutResult> {
+    const content = source instanceof Blob ? source : sourceArgument(source, 'source');
+    const expected = expect === undefined ? undefined : blobArgument(expect, 'expect');
+    // Bytes in memory wait only for the connection, which ends its own calls.
+    if (content instanceof Uint8Array) return this.#hashAndPut(content, expected, options);
+    return this.pending.run(options.signal, (signal) => this.#hashAndPut(content, expected, { ...options, signal }));
+  }
+
+  async #hashAndPut(
+    source: BlobSource | Blob,
+    expect: ExpectedBlob | undefined,
+    options: Omit<PutOptions, 'expect'>,
+  ): Promise<PutResult> {
     if (source instanceof Blob && source.size <= limits.batchedBlobBytesMax) {
-      return this.put(new Uint8Array(await source.arrayBuffer()), { expect, ...options });
+      return this.#hashAndPut(new Uint8Array(await source.arrayBuffer()), expect, options);
     }
     if (expect?.size !== undefined) return this.#put(source, toDigest(expect.hash, expect.size), options);
     const { signal } = options;
@@ -176,9 +216,16 @@ export class BlobClient {
    * was not stored. None may be larger than `batchedBlobBytesMax`. `unavailable` or `timeout` when the server does not answer.
    */
   async putSmall(
-    blobs: readonly NamedBlob[],
+    given: readonly { readonly digest: HashInput; readonly bytes: BytesInput }[],
     { signal, asParts, copiesMin }: MissingOptions = {},
   ): Promise<(boolean | CairnError)[]> {
+    const blobs = arrayArgument(given, 'blobs', (blob, name): NamedBlob => {
+      if (isExactDigest(blob?.digest) && blob.bytes instanceof Uint8Array) return blob as NamedBlob;
+      const bytes = bytesArgument(blob?.bytes, `${name}.bytes`);
+      const { hash, size = bytes.length } = blobArgument(blob.digest, `${name}.digest`);
+      return { digest: toDigest(hash, size), bytes };
+    });
+    const wasClosed = this.pending.begin();
     const outcomes: (boolean | CairnError)[] = [];
     for (let start = 0; start < blobs.length; ) {
       let end = start;
@@ -190,7 +237,7 @@ export class BlobClient {
       const pack = asParts ? packedParts(packBlobs(some)) : packBlobs(some);
       const written = await batchWrite(this.#connection.call, pack, { signal, copiesMin }).catch((error: unknown) => {
         const failure = toCairnError(error);
-        if (isBrokenConnection(failure)) throw failure;
+        if (isBrokenConnection(failure) || wasClosed()) throw failure;
         return some.map(() => failure);
       });
       outcomes.push(...written);
@@ -208,17 +255,14 @@ export class BlobClient {
     options: PutManyOptions<Item, Pack> = {},
   ): Promise<PutSummary> {
     const { asParts, copiesMin } = options;
-    return putMany(
-      {
-        missing: (digests, signal) => negotiate(this.#connection.call, digests, { signal, asParts, copiesMin }),
-        batchWrite: (pack, signal) =>
-          batchWrite(this.#connection.call, asParts ? packedParts(pack) : pack, { signal, copiesMin }),
-        upload: (digest, source, how) => this.#connection.upload(digest, source, { ...how, asParts, copiesMin }),
-        concurrency: () => this.#connection.concurrency(),
-      },
-      items,
-      options,
-    );
+    const calls: PutCalls = {
+      missing: (digests, signal) => negotiate(this.#connection.call, digests, { signal, asParts, copiesMin }),
+      batchWrite: (pack, signal) =>
+        batchWrite(this.#connection.call, asParts ? packedParts(pack) : pack, { signal, copiesMin }),
+      upload: (digest, source, how) => this.#connection.upload(digest, source, { ...how, asParts, copiesMin }),
+      concurrency: () => this.#connection.concurrency(),
+    };
+    return this.pending.run(options.signal, (signal) => putMany(calls, items, { ...options, signal }));
   }
 
   /**
@@ -227,7 +271,7 @@ export class BlobClient {
    * says. The last piece of a whole blob comes only after that check; of a range only the length is checked. With `verify`
    * every piece is proven before it comes, and `corrupt` is thrown at the first that is not.
    */
-  async *get(blob: BlobHash | Digest, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
+  async *get(blob: HashInput, { verify, ...options }: ReadOptions = {}): AsyncGenerator<Uint8Array> {
     const { signal } = options;
     const { digest, range } = await this.#resolve(blob, options);
     const { read, readSlice } = this.#connection;
@@ -236,7 +280,7 @@ export class BlobClient {
   }
 
   /** What `get` brings, in one piece of memory. */
-  bytes(blob: BlobHash | Digest, options?: ReadOptions): Promise<Uint8Array> {
+  bytes(blob: HashInput, options?: ReadOptions): Promise<Uint8Array> {
     return collect(this.get(blob, options), Number.POSITIVE_INFINITY);
   }
 
@@ -244,7 +288,7 @@ export class BlobClient {
    * A range of a blob as a slice: with the proof that its bytes are the blob's, for others who know the digest.
    * Every piece has been checked. Fails as `get` does, but if the connection breaks, so does the slice.
    */
-  async *slice(blob: BlobHash | Digest, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
+  async *slice(blob: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
     const { digest, range } = await this.#resolve(blob, options);
     const { checkedSlice } = await this.#proofs();
     yield* checkedSlice(this.#connection.readSlice, digest, range, options.signal);
@@ -254,9 +298,9 @@ export class BlobClient {
    * The bytes of a file, or of a range of it, by the digest of its manifest, which `FileClient.info` tells.
    * All of them are proven. Throws `invalid_argument` if the blob is no manifest, and otherwise fails as `get` does.
    */
-  async *getFile(manifest: BlobHash, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
+  async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
     const { manifestFile } = await import('./manifest-file.js');
-    yield* manifestFile(this, manifest, options);
+    yield* manifestFile(this, hashArgument(manifest, 'manifest'), options);
   }
 
   /** Loaded when the first proof is needed, and remembered, since each `import` takes a while. */
@@ -266,27 +310,33 @@ export class BlobClient {
   }
 
   async #resolve(
-    blob: BlobHash | Digest,
+    blob: HashInput,
     { start = 0, length, signal }: RangeOptions,
   ): Promise<{ readonly digest: Digest; readonly range: ByteRange }> {
-    const digest = isDigest(blob) ? blob : await this.digestOf(blob, { signal });
+    const { hash, size } = blobArgument(blob, 'digest');
+    const digest = size === undefined ? await this.digestOf(hash, { signal }) : toDigest(hash, size);
     return { digest, range: resolveRange(digest.size, start, length) };
   }
 
   /** The whole digest of a blob known by its hash. Throws `not_found` if there is none. */
-  async digestOf(hash: BlobHash, { signal }: CallOptions = {}): Promise<Digest> {
+  async digestOf(blob: HashInput, { signal }: CallOptions = {}): Promise<Digest> {
+    const hash = hashArgument(blob, 'hash');
     const [found] = await this.#statOnce([hash], false, { signal });
     if (found === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
     return decodeDigest({ blake3: hash, sizeBytes: BigInt(found.size) });
   }
 
   /** For each digest, in order: the verified bytes, or undefined if there is no such blob. Meant for small blobs. */
-  async readBatch(digests: readonly Digest[], { signal }: CallOptions = {}): Promise<(Uint8Array | undefined)[]> {
-    const small = digests.filter((digest) => digest.size <= limits.batchReadBytesMax);
+  async readBatch(blobs: readonly HashInput[], { signal }: CallOptions = {}): Promise<(Uint8Array | undefined)[]> {
+    const digests = await this.#withSizes(blobs, signal);
+    const small = digests
+      .filter((digest) => digest !== undefined)
+      .filter(({ size }) => size <= limits.batchReadBytesMax);
     const read = (await batchRead(await this.#blobs(), this.#hashEngine, small, signal)).values();
     const all: (Uint8Array | undefined)[] = [];
     for (const digest of digests) {
-      if (digest.size <= limits.batchReadBytesMax) all.push(read.next().value);
+      if (digest === undefined) all.push(undefined);
+      else if (digest.size <= limits.batchReadBytesMax) all.push(read.next().value);
       else all.push(await this.#readLarge(digest, signal));
     }
     return all;
@@ -302,17 +352,17 @@ export class BlobClient {
   }
 
   /** For each hash, in order: the blob's size, or undefined if there is no such blob. */
-  stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(StoredStat | undefined)[]> {
+  stat(hashes: readonly HashInput[], options: StatOptions = {}): Promise<(StoredStat | undefined)[]> {
     return this.statAll(hashes, false, options);
   }
 
   protected async statAll(
-    hashes: readonly BlobHash[],
+    hashes: readonly HashInput[],
     withLocalPath: boolean,
     options: StatOptions,
   ): Promise<(LocatedStat | undefined)[]> {
     const all: (LocatedStat | undefined)[] = [];
-    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
       all.push(...(await this.#statOnce(run, withLocalPath, options)));
     }
     return all;
@@ -336,7 +386,8 @@ export class BlobClient {
   }
 
   /** Every blob, in order of hash, or those after a hash. Changes made meanwhile may or may not be seen. */
-  async *list({ signal, after, firstCount, partsOnly = false }: ListAfterOptions = {}): AsyncGenerator<Digest> {
+  async *list({ signal, after: last, firstCount, partsOnly = false }: ListAfterOptions = {}): AsyncGenerator<Digest> {
+    const after = last === undefined ? undefined : hashArgument(last, 'after');
     const blobs = await this.#blobs();
     let pageToken = '';
     let pageSize = Math.min(firstCount ?? limits.listPageCountMax, limits.listPageCountMax);
@@ -364,12 +415,12 @@ export class BlobClient {
    * version of a file, an upload, a named tree or a pin needs one of them, unless `force` is set.
    */
   async delete(
-    hashes: readonly BlobHash[],
+    hashes: readonly HashInput[],
     { signal, force = false, partsOnly = false }: DeleteOptions = {},
   ): Promise<boolean[]> {
     const blobs = await this.#blobs();
     const all: boolean[] = [];
-    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
       all.push(
         ...(await called(blobs.delete({ hashes: [...run], force, partsOnly }, signal && { signal }), signal)).deleted,
       );
@@ -378,18 +429,18 @@ export class BlobClient {
   }
 
   /** For each hash, in order: whether the blob is there. Fails as `delete` would without `force`, and deletes nothing. */
-  async checkDelete(hashes: readonly BlobHash[], { signal }: CallOptions = {}): Promise<boolean[]> {
+  async checkDelete(hashes: readonly HashInput[], { signal }: CallOptions = {}): Promise<boolean[]> {
     const blobs = await this.#blobs();
     const all: boolean[] = [];
-    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+    for (const run of inRunsOf(arrayArgument(hashes, 'hashes', hashArgument), limits.batchItemsCountMax)) {
       all.push(...(await called(blobs.checkDelete({ hashes: [...run] }, signal && { signal }), signal)).present);
     }
     return all;
   }
 
   /** Whether the server has all of a tree. With `asParts`, parts count, but are not held. Throws `not_found` if it lacks the root. */
-  async checkTree(root: BlobHash, { signal, asParts }: MissingOptions = {}): Promise<TreeCheck> {
-    const question = encodeBytes(root);
+  async checkTree(root: HashInput, { signal, asParts }: MissingOptions = {}): Promise<TreeCheck> {
+    const question = encodeBytes(hashArgument(root, 'root'));
     const envelope = asParts ? withFlag2(question) : question;
     const answer = this.#connection.call('/cairn.v1.TreeService/CheckTree', envelope, signal);
     return decodeTreeCheck(await called(answer, signal));
@@ -405,19 +456,20 @@ export class BlobClient {
    * A tree by its digest, or by the name that the server knows it by: `docs`, `docs@3`, `docs@2026-01-05`. A name is
    * looked up once, so everything read afterwards belongs to one tree. Throws `not_found` if there is no such tree.
    */
-  async tree(reference: BlobHash | string, { signal }: CallOptions = {}): Promise<StoredTree> {
+  async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
     const { StoredTree } = await import('./stored-tree.js');
     return StoredTree.open(this, await this.#rootOf(reference, signal), signal);
   }
 
-  async #rootOf(reference: BlobHash | string, signal: AbortSignal | undefined): Promise<BlobHash> {
-    if (typeof reference !== 'string') return reference;
+  async #rootOf(reference: HashInput, signal: AbortSignal | undefined): Promise<BlobHash> {
+    if (typeof reference !== 'string') return hashArgument(reference, 'reference');
     if (isHashText(reference)) return parseHash(reference);
     return (await (await this.namedTrees()).find(reference, { signal })).tree;
   }
 
-  /** Ends the connection; calls under way fail. */
+  /** Ends the connection. Pending calls reject with `canceled`. */
   close(): void {
+    this.pending.close();
     this.#connection.close();
   }
 }

@@ -7,7 +7,9 @@ import { limits } from '../base/limits.js';
 import { crc32 } from '../base/node/crc32.js';
 import { BlockService, type BlockVersion as Message } from '../gen/cairn/v1/block_service_pb.js';
 import { StorageService } from '../gen/hugo/v1/storage/storage_pb.js';
+import { checkSequence } from './arguments.js';
 import { called, streamed } from './called.js';
+import { type BytesInput, bytesArgument } from './content-argument.js';
 
 /** A file's number, from 1 to 2⁶⁴ − 1. */
 type FileNumber = number | bigint;
@@ -66,7 +68,8 @@ export class BlockClient {
   }
 
   /** Returns where the block is. Makes a version of the file, and the file if there is none. */
-  async write(ino: FileNumber, bytes: Uint8Array, { index, signal }: WriteBlockOptions = {}): Promise<number> {
+  async write(ino: FileNumber, block: BytesInput, { index, signal }: WriteBlockOptions = {}): Promise<number> {
+    const bytes = bytesArgument(block, 'bytes');
     const request = { ino: BigInt(ino), blockData: bytes, crc32: crc32(bytes) };
     const at = index === undefined ? {} : { blockIdx: BigInt(index) };
     return Number((await called(this.#blocks.write({ ...request, ...at }, signal && { signal }), signal)).blockIdx);
@@ -75,12 +78,14 @@ export class BlockClient {
   /** Appends blocks in order, all in one version, and returns where they are. */
   async append(
     ino: FileNumber,
-    blocks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    blocks: Iterable<BytesInput> | AsyncIterable<BytesInput>,
     { signal }: CallOptions = {},
   ): Promise<number[]> {
+    checkSequence(blocks, 'blocks');
     async function* requests() {
       yield { mode: { case: 'header' as const, value: { ino: BigInt(ino) } } };
-      for await (const value of blocks) yield { mode: { case: 'block' as const, value } };
+      for await (const block of blocks)
+        yield { mode: { case: 'block' as const, value: bytesArgument(block, 'a block') } };
     }
     return (await called(this.#blocks.streamWrite(requests(), signal && { signal }), signal)).blockIdx.map(Number);
   }

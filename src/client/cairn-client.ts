@@ -1,10 +1,10 @@
 // The client for Node.
 
 import { type Clock, systemClock } from '../base/clock.js';
-import type { BlobHash } from '../base/digest.js';
 import { type Random, systemRandom } from '../base/random.js';
 import { hashEngine } from '../blake3/hasher.js';
 import type { KvStore } from '../meta/kv.js';
+import type { HashInput } from './arguments.js';
 import type { CallOptions, LocatedStat } from './blob-client.js';
 import type { BlockClient } from './block-client.js';
 import type { EventClient } from './event-client.js';
@@ -25,7 +25,7 @@ export class CairnClient extends ManagingClient {
   }
 
   /** Like `stat`, with the place of each blob's bytes on the disk. */
-  locate(hashes: readonly BlobHash[], { signal }: CallOptions = {}): Promise<(LocatedStat | undefined)[]> {
+  locate(hashes: readonly HashInput[], { signal }: CallOptions = {}): Promise<(LocatedStat | undefined)[]> {
     return this.statAll(hashes, true, { signal });
   }
 
@@ -37,6 +37,7 @@ export class CairnClient extends ManagingClient {
       call: this.#connection.call,
       clock: this.#clock,
       random: this.#random,
+      pending: this.pending,
       withAccounts,
     });
   }
@@ -50,13 +51,17 @@ export class CairnClient extends ManagingClient {
   /** Live streams. */
   async streams(): Promise<StreamClient> {
     const { StreamClient } = await import('./stream-client.js');
-    return new StreamClient({ transport: await this.generated(), clock: this.#clock, random: this.#random });
+    return new StreamClient(await this.#reconnecting());
   }
 
   /** What happens on the server, or in its cluster. */
   async events(): Promise<EventClient> {
     const { EventClient } = await import('./event-client.js');
-    return new EventClient({ transport: await this.generated(), clock: this.#clock, random: this.#random });
+    return new EventClient(await this.#reconnecting());
+  }
+
+  async #reconnecting() {
+    return { transport: await this.generated(), clock: this.#clock, random: this.#random, pending: this.pending };
   }
 
   /** The number of concurrent transfers that suits this server best. */

@@ -68,8 +68,17 @@ export class EventClient {
    * ago, nine minutes or more: look then at what there is, and watch anew.
    */
   async *watch({ kinds = [], after = '', signal }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
-    const reconnection = new Reconnection(this.#parts, signal, Number.POSITIVE_INFINITY);
     const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<Happening['kind']>]);
+    const reconnection = new Reconnection(this.#parts, signal, Number.POSITIVE_INFINITY);
+    try {
+      yield* this.#watch(wanted, after, reconnection);
+    } finally {
+      reconnection.end();
+    }
+  }
+
+  async *#watch(wanted: EventKind[], after: string, reconnection: Reconnection): AsyncGenerator<ServerEvent> {
+    const { signal } = reconnection;
     let afterEventId = after;
     for (;;) {
       const request = { kinds: wanted, afterEventId };

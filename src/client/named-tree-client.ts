@@ -5,6 +5,7 @@ import { type BlobHash, toHash } from '../base/digest.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
 import { type NamedTree as Message, TreeService } from '../gen/cairn/v1/tree_service_pb.js';
+import { type HashInput, hashArgument, stringArgument } from './arguments.js';
 import { called } from './called.js';
 
 /** One version of a named tree. */
@@ -52,9 +53,11 @@ export class NamedTreeClient {
    */
   async set(
     name: string,
-    tree: BlobHash,
+    root: HashInput,
     { host = '', expectedVersion, signal }: NameOptions = {},
   ): Promise<NamedTree> {
+    stringArgument(name, 'name');
+    const tree = hashArgument(root, 'tree');
     const expected = expectedVersion === undefined ? {} : { expectedVersion: BigInt(expectedVersion) };
     const answer = await called(
       this.#service.setNamedTree({ name, tree, host, ...expected }, withSignal(signal)),

@@ -20,6 +20,7 @@ import {
 } from './grpc/grpc-connection.js';
 import { readRange, readSlice } from './grpc/read-range.js';
 import { isRepeatable } from './methods.js';
+import { closedError } from './pending-calls.js';
 import { TransportLease } from './transport-lease.js';
 import { upload } from './upload.js';
 
@@ -38,8 +39,12 @@ export function openNodeTransport(
   const attempts = new Attempts(servers, { retryCount, retryIntervalMilliseconds }, clock, random);
   const mayRepeat = (method: string, failure: CairnError) =>
     failedToConnect(failure) || isForOthers(failure) || (isRepeatable(method) && isBrokenConnection(failure));
+  const openAt = async (server: Server, call: StreamedCall) => {
+    const wasClosed = attempts.pending.begin();
+    return leavingWhenBroken(await server.open(call), () => attempts.leave(server), wasClosed);
+  };
   const open: GrpcCalls['open'] = (call) =>
-    attempts.call(async (server) => leavingWhenBroken(await server.open(call), () => attempts.leave(server)), {
+    attempts.call((server) => openAt(server, call), {
       mayRepeat: (failure) =>
         (call.envelopes instanceof Uint8Array || call.envelopes.canRepeat) && mayRepeat(call.method, failure),
       signal: call.signal,
@@ -56,6 +61,7 @@ export function openNodeTransport(
     ...transfersOver(open),
     concurrency: () => attempts.call(({ lease }) => lease.concurrency(), { mayRepeat: isBrokenConnection }),
     close() {
+      attempts.pending.close();
       for (const { calls, transfers } of servers) {
         calls.close();
         transfers.close();
@@ -95,11 +101,13 @@ class Server {
 }
 
 /** The same answer. `leave` is called when it breaks off, so that who goes on with it does so at another server. */
-function leavingWhenBroken(answer: Answer, leave: () => void): Answer {
+function leavingWhenBroken(answer: Answer, leave: () => void, wasClosed: () => boolean): Answer {
   const watched = async <T>(message: Promise<T>): Promise<T> => {
     try {
       return await message;
     } catch (error) {
+      // Callers resume after a broken connection, and must not take this for one.
+      if (wasClosed()) throw closedError(error);
       if (error instanceof CairnError && (isBrokenConnection(error) || isForOthers(error))) leave();
       throw error;
     }

@@ -4,27 +4,29 @@ import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { type PublishRequestSchema, StreamRecord_Type as RecordType } from '../gen/cairn/v1/stream_service_pb.js';
+import { checkSequence, wrongType } from './arguments.js';
+import { type BytesInput, bytesArgument, isBytesInput } from './content-argument.js';
 import { sourceError } from './error-codes.js';
 
 export interface PublishedRecord {
-  /** At least one. */
-  readonly bytes: Uint8Array;
+  /** At least one byte. */
+  readonly bytes: BytesInput;
   /** What readers need before anything else, such as the header of a video. Who joins later first gets the latest. */
   readonly isMetadata?: boolean | undefined;
   /** Any whole number; by default the time at which the server gets the record, in milliseconds of Unix time. */
   readonly timestamp?: number | undefined;
 }
 
-export type PublishedRecords = AsyncIterable<PublishedRecord | Uint8Array> | Iterable<PublishedRecord | Uint8Array>;
+export type PublishedRecords = AsyncIterable<PublishedRecord | BytesInput> | Iterable<PublishedRecord | BytesInput>;
 
 type Request = MessageInitShape<typeof PublishRequestSchema>;
 type PublishedStream = Pick<Request, 'streamKey' | 'contentType' | 'publisherId'>;
 
 export class Publication {
-  readonly #source: AsyncIterator<PublishedRecord | Uint8Array>;
+  readonly #source: AsyncIterator<PublishedRecord | BytesInput>;
   readonly #stream: PublishedStream;
   /** Asked of the source by a call that may have ended since. */
-  #next: Promise<IteratorResult<PublishedRecord | Uint8Array>> | undefined;
+  #next: Promise<IteratorResult<PublishedRecord | BytesInput>> | undefined;
   /** Not known to be durable, each with the offset at which it ends. */
   #kept: { readonly record: ReturnType<typeof toMessage>; readonly end: number }[] = [];
   #sentEnd = 0;
@@ -38,6 +40,7 @@ export class Publication {
   end = 0;
 
   constructor(records: PublishedRecords, stream: PublishedStream) {
+    checkSequence(records, 'records');
     this.#source = Symbol.asyncIterator in records ? records[Symbol.asyncIterator]() : oneByOne(records);
     this.#stream = stream;
   }
@@ -64,7 +67,7 @@ export class Publication {
       this.#next = undefined;
       this.#hasAll = done === true;
       if (done) return;
-      const record = toMessage(value);
+      const record = toMessage(value, 'a record');
       this.#sentEnd += record.data.length;
       this.#kept.push({ record, end: this.#sentEnd });
       yield { records: [record] };
@@ -111,9 +114,14 @@ async function* oneByOne<T>(items: Iterable<T>): AsyncGenerator<T> {
   yield* items;
 }
 
-export function toMessage(published: PublishedRecord | Uint8Array) {
-  const record: PublishedRecord = published instanceof Uint8Array ? { bytes: published } : published;
+export function toMessage(published: PublishedRecord | BytesInput, name: string) {
+  const record: PublishedRecord = isBytesInput(published) ? { bytes: published } : published;
+  if (record?.bytes === undefined) throw wrongType(name, 'bytes, a string or { bytes }', published);
   const { bytes, isMetadata = false, timestamp } = record;
   const type = isMetadata ? RecordType.METADATA : RecordType.DATA;
-  return { type, data: bytes, ...(timestamp !== undefined && { timestampMs: BigInt(timestamp) }) };
+  return {
+    type,
+    data: bytesArgument(bytes, `${name}.bytes`),
+    ...(timestamp !== undefined && { timestampMs: BigInt(timestamp) }),
+  };
 }

@@ -10,15 +10,17 @@ import { concatBytes } from '../base/bytes.js';
 import { type Digest, digestKey } from '../base/digest.js';
 import { CairnError, type ErrorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { checkSequence, digestArgument, isExactDigest, wrongType } from './arguments.js';
 import type { UploadOptions } from './blob-connection.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
+import { type ContentInput, sourceArgument } from './content-argument.js';
 import { sourceError, toCairnError } from './error-codes.js';
 import { Slots } from './slots.js';
 
 export interface PutItem {
   readonly digest: Digest;
   /** The blob's bytes from the start. Called only if the server lacks the blob, perhaps more than once. */
-  open(): BlobSource | Promise<BlobSource>;
+  open(): ContentInput | Promise<ContentInput>;
 }
 
 /** Small blobs that are in memory already, in the form in which they travel. At most what fits into one BatchWrite. */
@@ -47,6 +49,8 @@ export interface PutSummary {
   readonly presentCount: number;
   readonly presentBytes: number;
   readonly failedCount: number;
+  /** Why the first of the failed blobs failed; `onOutcome` tells it of each. */
+  readonly firstError?: CairnError;
 }
 
 /** The calls that `putMany` is made of. */
@@ -76,6 +80,7 @@ export async function putMany<Item extends PutItem, Pack extends PutPack = never
   items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
   options: PutManyOptions<Item, Pack>,
 ): Promise<PutSummary> {
+  checkSequence(items, 'items');
   return new Put<Item, Pack>(calls, options).run(items);
 }
 
@@ -91,6 +96,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   /** Their number is asked for when something has to be sent: most runs of a sync send nothing. */
   #transfers: Promise<Slots> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
+  #firstError: CairnError | undefined;
   /** Aborted by the first error that concerns all blobs; ends what is still under way. */
   readonly #failed = new AbortController();
   readonly #signal: AbortSignal;
@@ -116,7 +122,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     const { reason } = this.#failed.signal;
     if (reason !== undefined) throw toCairnError(reason, this.options.signal);
     if (this.options.signal?.aborted) throw new CairnError('canceled', 'canceled');
-    return this.#sum;
+    return { ...this.#sum, ...(this.#firstError && { firstError: this.#firstError }) };
   }
 
   async #endingAll(work: Promise<void>): Promise<void> {
@@ -260,11 +266,13 @@ class Put<Item extends PutItem, Pack extends PutPack> {
     this.options.onPackOutcome?.(pack, index, outcome);
   }
 
-  #count({ size }: Digest, { status }: PutOutcome): void {
-    if (status === 'failed') this.#sum.failedCount++;
-    else {
-      this.#sum[`${status}Count`]++;
-      this.#sum[`${status}Bytes`] += size;
+  #count({ size }: Digest, outcome: PutOutcome): void {
+    if (outcome.status === 'failed') {
+      this.#sum.failedCount++;
+      this.#firstError ??= outcome.error;
+    } else {
+      this.#sum[`${outcome.status}Count`]++;
+      this.#sum[`${outcome.status}Bytes`] += size;
     }
   }
 }
@@ -275,11 +283,15 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
 ): AsyncGenerator<readonly Item[] | Pack> {
   let group: Item[] = [];
   let bytes = 0;
-  for await (const item of items) {
-    if ('pack' in item) {
-      yield item;
+  let index = -1;
+  for await (const given of items) {
+    index++;
+    if (typeof given !== 'object' || given === null) throw wrongType(`items[${index}]`, '{ digest, open }', given);
+    if ('pack' in given) {
+      yield given;
       continue;
     }
+    const item = checkedItem(given, index);
     group.push(item);
     bytes += item.digest.size;
     if (group.length < limits.putGroupCountMax && bytes < limits.putGroupBytesMax) continue;
@@ -288,6 +300,15 @@ async function* inGroups<Item extends PutItem, Pack extends PutPack>(
     bytes = 0;
   }
   if (group.length > 0) yield group;
+}
+
+/** The item itself, or a copy if its hash is text. */
+function checkedItem<Item extends PutItem>(item: Item, index: number): Item {
+  if (typeof item.open !== 'function')
+    throw wrongType(`items[${index}].open`, 'a function that returns the bytes', item.open);
+  if (isExactDigest(item.digest)) return item;
+  const { digest, open }: PutItem = item;
+  return Object.assign({}, item, { digest: digestArgument(digest, `items[${index}].digest`), open: open.bind(item) });
 }
 
 /** Runs of items whose blobs fit into one BatchWrite. */
@@ -311,13 +332,17 @@ function* inBatches<Item extends PutItem>(all: readonly Equals<Item>[]): Generat
 function opened(item: PutItem): BlobSource | Promise<BlobSource> {
   try {
     const source = item.open();
-    return 'then' in source ? openedLater(source) : guarded(source);
+    return isPromise(source) ? openedLater(source) : guarded(source);
   } catch (error) {
     throw sourceError(error);
   }
 }
 
-async function openedLater(opening: Promise<BlobSource>): Promise<BlobSource> {
+function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
+  return typeof (value as Partial<Promise<T>> | undefined)?.then === 'function';
+}
+
+async function openedLater(opening: Promise<ContentInput>): Promise<BlobSource> {
   try {
     return guarded(await opening);
   } catch (error) {
@@ -325,7 +350,8 @@ async function openedLater(opening: Promise<BlobSource>): Promise<BlobSource> {
   }
 }
 
-function guarded(source: BlobSource): BlobSource {
+function guarded(content: ContentInput): BlobSource {
+  const source = sourceArgument(content, 'the result of open()');
   return source instanceof Uint8Array ? source : failingAsSource(source);
 }
 

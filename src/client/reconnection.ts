@@ -6,15 +6,18 @@ import { type Clock, sleep } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import { isBrokenConnection, toCairnError } from './error-codes.js';
+import { type LinkedSignal, PendingCalls } from './pending-calls.js';
 
 export interface ReconnectionParts {
   readonly clock: Clock;
   readonly random: Random;
+  /** Of the client whose `close()` ends the stream. */
+  readonly pending?: PendingCalls | undefined;
 }
 
 export class Reconnection {
   readonly #parts: ReconnectionParts;
-  readonly #signal: AbortSignal | undefined;
+  readonly #linked: LinkedSignal;
   readonly #retriesCountMax: number;
   #begunAt = 0;
   #failures = 0;
@@ -27,8 +30,18 @@ export class Reconnection {
     retriesCountMax: number = limits.streamRetriesCountMax,
   ) {
     this.#parts = parts;
-    this.#signal = signal;
+    this.#linked = (parts.pending ?? new PendingCalls()).link(signal);
     this.#retriesCountMax = retriesCountMax;
+  }
+
+  /** For each call: aborts with the caller's signal, and when the client is closed. */
+  get signal(): AbortSignal {
+    return this.#linked.signal;
+  }
+
+  /** Must be called when no further call follows. */
+  end(): void {
+    this.#linked.release();
   }
 
   /** A call begins. */
@@ -45,11 +58,11 @@ export class Reconnection {
   /** Resolves after a pause if another call may do better, and throws the failure otherwise. */
   async failed(error: unknown): Promise<void> {
     const { clock, random } = this.#parts;
-    const failure = toCairnError(error, this.#signal);
+    const failure = toCairnError(error, this.signal);
     const mayHelp = isBrokenConnection(failure) || failure.code === 'no_node';
     if (clock.monotonic() - this.#begunAt >= limits.steadyCallMilliseconds) this.#failures = 0;
     const retriesCountMax = this.#hasBegun ? this.#retriesCountMax : limits.streamRetriesCountMax;
     if (!mayHelp || this.#failures >= retriesCountMax) throw failure;
-    await sleep(clock, backoff(this.#failures++, limits.kvRetryMilliseconds, random), this.#signal);
+    await sleep(clock, backoff(this.#failures++, limits.kvRetryMilliseconds, random), this.signal);
   }
 }

@@ -59,9 +59,12 @@ import type {
 } from '../meta/kv.js';
 import type { Call } from './blob-connection.js';
 import { isBrokenConnection, toCairnError } from './error-codes.js';
+import { PendingCalls } from './pending-calls.js';
 
 /** The server's connections. The caller closes them. */
 export interface RemoteKvParts {
+  /** Of the client whose `close()` ends watches. */
+  readonly pending?: PendingCalls | undefined;
   readonly transport: Transport;
   readonly call: Call;
   readonly clock: Clock;
@@ -128,6 +131,15 @@ export class RemoteKv implements KvStore {
 
   async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     checkWatch(range, options);
+    const { signal, release } = (this.#parts.pending ?? new PendingCalls()).link(options.signal);
+    try {
+      return yield* this.#watch(range, { ...options, signal });
+    } finally {
+      release();
+    }
+  }
+
+  async *#watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     const { signal, endsWhenCutOff = false, tellsProgress = false } = options;
     let next = options.from;
     let hasBegun = false;

@@ -10,6 +10,14 @@ import {
   PinnedKind,
   RetentionService,
 } from '../gen/cairn/v1/retention_service_pb.js';
+import {
+  arrayArgument,
+  type DigestInput,
+  digestArgument,
+  type HashInput,
+  hashArgument,
+  stringArgument,
+} from './arguments.js';
 import { called, streamed } from './called.js';
 import { type HoldParts, holdUntil } from './hold-until.js';
 import { decodeDigest, encodeDigest, inRunsOf } from './wire.js';
@@ -87,10 +95,10 @@ export class RetentionClient {
    * In a cache, has the blobs stay for longer, and tells which are missing, and until when the others stay in Unix time;
    * undefined where they stay until they are deleted.
    */
-  async extendLease(digests: readonly Digest[], { signal }: CallOptions = {}): Promise<Lease> {
+  async extendLease(digests: readonly DigestInput[], { signal }: CallOptions = {}): Promise<Lease> {
     const missing: Digest[] = [];
     let keptUntil: number | undefined;
-    for (const run of inRunsOf(digests, limits.negotiateCountMax)) {
+    for (const run of inRunsOf(arrayArgument(digests, 'digests', digestArgument), limits.negotiateCountMax)) {
       const request = { digests: run.map(encodeDigest) };
       const answer = await called(this.#service.extendLease(request, signal && { signal }));
       for (const digest of answer.missing) missing.push(decodeDigest(digest));
@@ -112,8 +120,8 @@ export class RetentionClient {
   }
 
   /** What keeps a blob from being deleted. */
-  explain(hash: BlobHash, { signal }: CallOptions = {}): Promise<ExplainBlobResponse> {
-    return called(this.#service.explainBlob({ hash }, signal && { signal }));
+  async explain(hash: HashInput, { signal }: CallOptions = {}): Promise<ExplainBlobResponse> {
+    return called(this.#service.explainBlob({ hash: hashArgument(hash, 'hash') }, signal && { signal }));
   }
 
   /**
@@ -136,8 +144,9 @@ export class RetentionClient {
    * Keeps a blob until the pin is removed; of a tree, or the manifest of a file, with all that it reaches. Fails when some
    * of that is missing. Any number of pins may share a name.
    */
-  async pin(name: string, hash: BlobHash, { signal }: CallOptions = {}): Promise<Pin> {
-    return decode((await called(this.#service.addPin({ name, hash }, signal && { signal }))).pin!);
+  async pin(name: string, hash: HashInput, { signal }: CallOptions = {}): Promise<Pin> {
+    const request = { name: stringArgument(name, 'name'), hash: hashArgument(hash, 'hash') };
+    return decode((await called(this.#service.addPin(request, signal && { signal }))).pin!);
   }
 
   /** All pins, or those of a name, in order of names and digests. Throws `not_found` if nothing has that name. */
@@ -163,8 +172,9 @@ export class RetentionClient {
   }
 
   /** Removes one pin, or without a hash all pins of the name. Throws `not_found` if there is none. */
-  async unpin(name: string, hash?: BlobHash, { signal }: CallOptions = {}): Promise<void> {
-    await called(this.#service.removePins({ name, ...(hash && { hash }) }, signal && { signal }));
+  async unpin(name: string, hash?: HashInput, { signal }: CallOptions = {}): Promise<void> {
+    const which = hash === undefined ? {} : { hash: hashArgument(hash, 'hash') };
+    await called(this.#service.removePins({ name, ...which }, signal && { signal }));
   }
 }
 

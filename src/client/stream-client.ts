@@ -9,7 +9,9 @@ import {
   StreamRecord_Type as RecordType,
   StreamService,
 } from '../gen/cairn/v1/stream_service_pb.js';
+import { arrayArgument, stringArgument } from './arguments.js';
 import { called, streamed } from './called.js';
+import type { BytesInput } from './content-argument.js';
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
 import { Reconnection, type ReconnectionParts } from './reconnection.js';
 
@@ -100,10 +102,11 @@ export class StreamClient {
     records: PublishedRecords,
     { contentType = '', onStored = () => {}, signal }: PublishOptions = {},
   ): Promise<StreamEnd> {
-    const stream = { streamKey: key, contentType, publisherId: uniqueName(this.#parts.random) };
+    const stream = { streamKey: stringArgument(key, 'key'), contentType, publisherId: uniqueName(this.#parts.random) };
     const publication = new Publication(records, stream);
     const reconnection = new Reconnection(this.#parts, signal);
-    const publishing = () => streamed((options) => this.#service.publish(publication.requests(), options), signal);
+    const publishing = () =>
+      streamed((options) => this.#service.publish(publication.requests(), options), reconnection.signal);
     try {
       for (;;) {
         reconnection.begin();
@@ -122,6 +125,7 @@ export class StreamClient {
       }
     } finally {
       publication.close();
+      reconnection.end();
     }
   }
 
@@ -131,11 +135,12 @@ export class StreamClient {
    */
   async append(
     key: string,
-    records: readonly (PublishedRecord | Uint8Array)[],
+    records: readonly (PublishedRecord | BytesInput)[],
     { at, contentType = '', signal }: AppendOptions = {},
   ): Promise<StreamEnd> {
+    const messages = arrayArgument(records, 'records', toMessage);
     const place = at === undefined ? {} : { atOffset: BigInt(at) };
-    const request = { streamKey: key, contentType, records: records.map(toMessage), ...place };
+    const request = { streamKey: stringArgument(key, 'key'), contentType, records: messages, ...place };
     const answer = await called(this.#service.appendRecords(request, signal && { signal }), signal);
     return { id: answer.streamId, size: Number(answer.endOffset) };
   }
@@ -143,6 +148,15 @@ export class StreamClient {
   /** The records of a stream, and those to come, until it is over. Throws `not_found` if there is none. */
   async *follow(key: string, { from, signal }: FollowOptions = {}): AsyncGenerator<FollowedRecord> {
     const reconnection = new Reconnection(this.#parts, signal);
+    try {
+      yield* this.#follow(key, from, reconnection);
+    } finally {
+      reconnection.end();
+    }
+  }
+
+  async *#follow(key: string, from: number | undefined, reconnection: Reconnection): AsyncGenerator<FollowedRecord> {
+    const { signal } = reconnection;
     let streamId = '';
     let next = from;
     for (;;) {

@@ -1,6 +1,6 @@
 // Translates digests to messages and back.
 
-import { type BlobHash, type Digest, toDigest, toHash } from '../base/digest.js';
+import { type Digest, toDigest, toHash } from '../base/digest.js';
 
 export interface WireDigest {
   sizeBytes: bigint;
@@ -14,10 +14,6 @@ export function encodeDigest(digest: Digest): WireDigest {
 /** Copies the hash, so that the digest does not keep a whole message alive. */
 export function decodeDigest(wire: WireDigest): Digest {
   return toDigest(toHash(new Uint8Array(wire.blake3)), wire.sizeBytes);
-}
-
-export function isDigest(blob: BlobHash | Digest): blob is Digest {
-  return !(blob instanceof Uint8Array);
 }
 
 /** Cuts an array into runs of at most `length`. */

@@ -3,6 +3,8 @@
 import type { BlobHash } from '../base/digest.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
 import type { Manifest } from '../chunk/manifest-builder.js';
+import { encodeBranch, encodeLeaf } from '../chunk/manifest-node.js';
+import { loadManifestNode } from '../chunk/manifest-reader.js';
 import type { FileInfo } from './file-info.js';
 import { type ReadFileParts, readFile } from './read-file.js';
 
@@ -21,6 +23,8 @@ export interface OpenFile {
   readonly info: FileInfo;
   /** The bytes of a range that lies inside the file; without a range, all bytes. Fails with `corrupt` if chunks are damaged or gone. */
   bytes(range?: ByteRange, options?: FileReadOptions): AsyncGenerator<Uint8Array>;
+  /** The encoded root node of the manifest. Fails with `corrupt` if it is damaged or gone. */
+  manifestRoot(): Promise<Uint8Array>;
 }
 
 export interface FoundVersion {
@@ -36,6 +40,10 @@ export interface OpenFileParts extends Pick<ReadFileParts, 'store' | 'budget' | 
 export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileParts): OpenFile {
   return {
     info,
+    async manifestRoot() {
+      const node = await loadManifestNode(store, manifest.root);
+      return 'chunks' in node ? encodeLeaf(node.chunks) : encodeBranch(node.level, node.parts);
+    },
     bytes(range = { start: 0, end: info.size }, { signal, recycles } = {}) {
       resolveRange(info.size, range.start, range.end - range.start);
       const pieces = readFile({ store, budget, clock, manifest, range, signal, recycles });

@@ -174,7 +174,7 @@ describe('a silent server', () => {
       'waits',
     );
     transport.close();
-    await expect(next).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(next).rejects.toMatchObject({ code: 'canceled' });
   });
 
   it('has as long as it takes for blobs', async () => {

@@ -72,6 +72,10 @@ export const clientLimits = {
   /** Attempts in a row at a part of an upload, or at a download, that bring no byte further; attempts at an upload as a whole. */
   fileStandstillsCountMax: 5,
   fileUploadsCountMax: 3,
+  /** Bytes of a downloaded chunk that wait for its check. Default chunks have at most 2 MiB. */
+  heldBackBytesMax: 4 * mib,
+  /** Chunks of a manifest that a download carries in a header: 800 characters, where proxies allow 4 KiB for all headers. */
+  inlineManifestChunksCountMax: 8,
   /** Bytes of one part of an upload, and of an answer that is not a file. */
   filePartBytes: 8 * mib,
   /** Parts of content that can be read again grow up to this, as long as each takes less time than that. Proxies limit them, too. */

@@ -13,10 +13,14 @@ import { isBrokenConnection } from '../error-codes.js';
 import { answeredError } from '../files/answered-error.js';
 import type { FileCalls, HttpCall } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
+import { closedError, type PendingCalls } from '../pending-calls.js';
 
 export interface BrowserOptions
   extends Pick<Credentials, 'token' | 'user' | 'password'>,
-    Omit<Patience, 'connectTimeoutMilliseconds'> {}
+    Omit<Patience, 'connectTimeoutMilliseconds'> {
+  /** Sent with every request. */
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+}
 
 export interface FetchAnswer {
   readonly status: number;
@@ -31,7 +35,7 @@ type Body = Uint8Array | Blob;
 
 export class FetchCaller implements FileCalls {
   readonly #attempts: Attempts<Address>;
-  readonly #authorization: string | undefined;
+  readonly #headers: Readonly<Record<string, string>>;
   readonly #silenceMilliseconds: number;
   readonly #clock: Clock;
   readonly #closed = new AbortController();
@@ -41,9 +45,14 @@ export class FetchCaller implements FileCalls {
     const { retryCount = limits.clientRetriesCount, retryIntervalMilliseconds = limits.clientRetryMilliseconds } =
       options;
     this.#attempts = new Attempts(urls.map(addressOf), { retryCount, retryIntervalMilliseconds }, clock, random);
-    this.#authorization = authorizationOf(options);
+    const authorization = authorizationOf(options);
+    this.#headers = { ...options.headers, ...(authorization !== undefined && { authorization }) };
     this.#silenceMilliseconds = options.timeoutMilliseconds ?? limits.clientSilenceMilliseconds;
     this.#clock = clock;
+  }
+
+  get pending(): PendingCalls {
+    return this.#attempts.pending;
   }
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
@@ -65,6 +74,7 @@ export class FetchCaller implements FileCalls {
 
   /** Ends all calls under way. */
   close(): void {
+    this.pending.close();
     this.#closed.abort();
   }
 
@@ -79,7 +89,7 @@ export class FetchCaller implements FileCalls {
         return await answer;
       } catch (cause) {
         if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause });
-        if (this.#closed.signal.aborted) throw new CairnError('canceled', 'the client is closed', { cause });
+        if (this.#closed.signal.aborted) throw closedError(cause);
         // Whoever goes on with an answer that broke off does so at another server.
         this.#attempts.leave(address);
         if (over.signal.aborted) throw new CairnError('timeout', `${address.host} does not answer`, { cause });
@@ -90,7 +100,7 @@ export class FetchCaller implements FileCalls {
     };
     const request = {
       method,
-      headers: { ...headers, ...(this.#authorization !== undefined && { authorization: this.#authorization }) },
+      headers: { ...headers, ...this.#headers },
       signal: AbortSignal.any(signals),
       ...(body !== undefined && { body }),
     };

@@ -11,6 +11,7 @@ import type { BlobConnection, Call } from '../blob-connection.js';
 import { packBlobs, packedParts } from '../blob-pack.js';
 import { foreignAnswer } from '../connection-failure.js';
 import { cutOut, holdsPart, rangeHeader } from '../files/asked-part.js';
+import { refuseForeignContent } from '../files/checked-download.js';
 import type { StreamCalls } from '../grpc/connect-transport.js';
 import { isRepeatable } from '../methods.js';
 import { negotiate } from '../negotiate.js';
@@ -66,6 +67,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
       const headers = start === end ? {} : rangeHeader(part);
       const answer = await caller.call({ method, path: pathOf(digest), headers, isIdempotent: true, signal });
       try {
+        refuseForeignContent((name) => answer.headers.get(name));
         checkSize(answer, digest);
         if (start === end) return;
         const range = answer.headers.get('content-range') ?? undefined;

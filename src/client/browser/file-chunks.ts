@@ -8,6 +8,7 @@ import { browserEngine } from '../../blake3/browser-engine.js';
 import type { Chunk } from '../../chunk/chunk.js';
 import { createCutter, defaultChunking } from '../../chunk/chunking.js';
 import { fastCdcSizes } from '../../chunk/fastcdc.js';
+import { wrongType } from '../arguments.js';
 
 export interface FileChunk extends Chunk {
   readonly bytes: Uint8Array;
@@ -15,6 +16,7 @@ export interface FileChunk extends Chunk {
 
 /** Reads some megabytes ahead. Throws what the browser says of a file that has changed since it was chosen, or cannot be read. */
 export async function* fileChunks(content: Blob): AsyncGenerator<FileChunk> {
+  if (!(content instanceof Blob)) throw wrongType('content', 'a Blob or a File', content);
   const cutter = createCutter(defaultChunking);
   const { max } = fastCdcSizes(defaultChunking.averageBytes);
   let rest: Uint8Array = new Uint8Array(0);

@@ -1,10 +1,19 @@
 // Files by name and version: what the clients for Node and for browsers have in common. Uploads use sessions, of which
 // every step may be repeated. So uploads survive lost connections and restarts, and a name may have any characters.
 
-import { slicesOf } from '../../base/bytes.js';
+import { formatHash } from '../../base/digest.js';
+import { unlessCanceled } from '../../base/interruptible.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
+import { type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
+import {
+  type BytesInput,
+  bytesArgument,
+  type ContentInput,
+  isBytesInput,
+  piecesArgument,
+} from '../content-argument.js';
 import type {
   FileDetails,
   FileEntry,
@@ -14,7 +23,7 @@ import type {
   SessionState,
   UploadedFile,
 } from './file-shapes.js';
-import { type FileCalls, jsonBody, query } from './http-call.js';
+import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
 import { PartGatherer } from './part-gatherer.js';
 import type { UploadSession } from './upload-session.js';
 
@@ -46,6 +55,8 @@ export interface BasicFileClientParts<Session> {
   readonly onChange?: ((fileId: string) => void) | undefined;
 }
 
+type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+
 const get = (path: string) => ({ method: 'GET', path, isIdempotent: true }) as const;
 
 export class BasicFileClient<Session extends UploadSession = UploadSession> {
@@ -55,32 +66,42 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     this.#parts = parts;
   }
 
-  /** Stores bytes, or a file of a web page, under a name. */
-  async upload(name: string, content: Uint8Array | Blob, options?: UploadFileOptions): Promise<UploadedFile> {
+  /** Stores bytes, text as UTF-8, or a file of a web page, under a name. */
+  async upload(name: string, content: BytesInput | Blob, options?: UploadFileOptions): Promise<UploadedFile> {
     if (content instanceof Blob) {
       const contentType = content.type === '' ? undefined : content.type;
-      return this.uploadStream(name, content.size, slicesOf(content), { contentType, ...options });
+      return this.uploadStream(name, content.size, content, { contentType, ...options });
     }
-    return this.uploadStream(name, content.length, [content], options);
+    if (!isBytesInput(content))
+      throw wrongType('content', 'bytes, a string or a Blob (streams go to uploadStream)', content);
+    const bytes = bytesArgument(content, 'content');
+    return this.uploadStream(name, bytes.length, bytes, options);
   }
 
-  /** Stores a stream of known length under a name. */
+  /** Stores a stream under a name. `size` is its length in bytes. */
   async uploadStream(
     name: string,
     size: number,
-    content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    content: ContentInput,
     options: UploadFileOptions = {},
   ): Promise<UploadedFile> {
-    const session = await this.createUploadSession(name, size, options);
-    return this.resume(session, content, options);
+    const pieces = piecesArgument(content, 'content');
+    return this.#resume(await this.createUploadSession(name, size, options), pieces, options);
   }
 
   /** Continues a session and completes it. `content` begins with the first byte that the server does not have. */
-  async resume(
-    session: Session,
-    content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-    { onProgress, signal }: UploadFileOptions = {},
-  ): Promise<UploadedFile> {
+  async resume(session: Session, content: ContentInput, options: UploadFileOptions = {}): Promise<UploadedFile> {
+    return this.#resume(session, piecesArgument(content, 'content'), options);
+  }
+
+  #resume(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
+    // The content may stall, and does not see the signal.
+    return this.#parts.calls.pending.run(signal, (linked) =>
+      unlessCanceled(this.#send(session, content, { onProgress, signal: linked }), linked),
+    );
+  }
+
+  async #send(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
     const parts = new PartGatherer(limits.filePartBytes);
     const send = async (part: Uint8Array) => {
       await session.uploadChunk(part, signal);
@@ -101,7 +122,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   ): Promise<Session> {
     const sender = uniqueName(this.#parts.random);
     const request = {
-      ...{ file_name: name, file_size: size, chunk_size: chunkSize, content_type: contentType },
+      ...{ file_name: stringArgument(name, 'name'), file_size: size, chunk_size: chunkSize, content_type: contentType },
       ...{ if_exists: ifExists, sender },
     };
     // If the call is repeated, a session may be left over, which nobody uses and which expires.
@@ -118,10 +139,16 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
    */
   async addStored(
     name: string,
-    manifest: string,
+    root: HashInput,
     { contentType, ifExists, signal }: Pick<UploadFileOptions, 'contentType' | 'ifExists' | 'signal'> = {},
   ): Promise<FileDetails> {
-    const request = { file_name: name, manifest, content_type: contentType, if_exists: ifExists };
+    const manifest = formatHash(hashArgument(root, 'manifest'));
+    const request = {
+      file_name: stringArgument(name, 'name'),
+      manifest,
+      content_type: contentType,
+      if_exists: ifExists,
+    };
     const call = { method: 'POST', path: '/api/v1/files/stored', isIdempotent: true, signal } as const;
     const stored = await this.#parts.calls.data<FileDetails>({ ...call, ...jsonBody(request) });
     this.#parts.onChange?.(stored.file_id);
@@ -136,8 +163,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }
 
   /** Throws `not_found` if there is no such file or version. */
-  info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
-    return this.#parts.calls.data(get(`/api/v1/files/${encodeURIComponent(fileId)}/info${query({ version })}`));
+  async info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
+    return this.#parts.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
   }
 
   /** Sorted by the bytes of their names. */
@@ -171,18 +198,18 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     return files.find(({ file_name }) => file_name === name);
   }
 
-  versions(
+  async versions(
     fileId: string,
     { page, pageSize }: PageQuery = {},
   ): Promise<NumberedPage & { readonly versions: readonly FileDetails[] }> {
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}/versions${query({ page, page_size: pageSize })}`;
+    const path = `${filePath(fileId)}/versions${query({ page, page_size: pageSize })}`;
     return this.#parts.calls.data(get(path));
   }
 
   /** Makes an earlier version the newest. */
   async restore(fileId: string, version: number): Promise<FileDetails> {
     this.#parts.onChange?.(fileId);
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}/versions/${version}/restore`;
+    const path = `${filePath(fileId)}/versions/${version}/restore`;
     return this.#parts.calls.data({ method: 'POST', path, isIdempotent: false });
   }
 
@@ -196,7 +223,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     { dryRun = false }: { readonly dryRun?: boolean | undefined } = {},
   ): AsyncGenerator<FileDetails> {
     const rule = { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly };
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}/versions/prune`;
+    const path = `${filePath(fileId)}/versions/prune`;
     let before: number | undefined;
     for (let more = true; more; ) {
       const request = jsonBody({ ...rule, dry_run: dryRun, before });
@@ -211,7 +238,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   /** Deletes a file with all its versions. Throws `not_found` if there is none. */
   async delete(fileId: string): Promise<void> {
     this.#parts.onChange?.(fileId);
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}`;
+    const path = filePath(fileId);
     await this.#parts.calls.data({ method: 'DELETE', path, isIdempotent: false });
   }
 }

@@ -5,6 +5,7 @@ import { parse } from 'content-disposition';
 import { CairnError } from '../../base/errors.js';
 import { MultipartReader, type Part } from '../../base/node/multipart-reader.js';
 import { type ErrorBody, errorOfItem } from './answered-error.js';
+import { type CheckDeps, foreignContent, manifestNamedBy, openFileCheck, wantsManifest } from './checked-download.js';
 import type { UploadedFile } from './file-shapes.js';
 import type { Form } from './form-body.js';
 import { jsonBody } from './http-call.js';
@@ -23,7 +24,7 @@ export type BatchDownloaded =
       /** The name to save it under, as the server proposes it: what its name has after the last slash. */
       readonly fileName: string;
       readonly fileSize: number;
-      /** Must be read before the next file is asked for; the rest is skipped then. */
+      /** Throws `corrupt` if it differs from its manifest. Must be read before the next file is asked for; the rest is skipped then. */
       readonly content: AsyncIterable<Uint8Array>;
       readonly error?: undefined;
     }
@@ -69,47 +70,59 @@ export async function uploadForm(
   );
 }
 
-/** The files in the order asked for. Breaking off closes the connection. */
+/**
+ * The files in the order asked for. Leaving the loop closes the connection. Servers before 0.3.0 do not name the manifest of a part,
+ * which then cannot be checked: the generator stops there, and returns the ids that are left.
+ */
 export async function* downloadParts(
   caller: HttpCaller,
   fileIds: readonly string[],
-  signal: AbortSignal | undefined,
-): AsyncGenerator<BatchDownloaded, void, undefined> {
-  const request = jsonBody({ file_ids: fileIds });
+  deps: CheckDeps,
+): AsyncGenerator<BatchDownloaded, readonly string[], undefined> {
+  const { signal } = deps;
+  const json = jsonBody({ file_ids: fileIds });
+  const request = { body: json.body, headers: { ...json.headers, ...wantsManifest } };
   const path = '/api/v1/files/batch/download';
   const { body, headers } = await caller.call({ method: 'POST', path, ...request, isIdempotent: true, signal });
-  const boundary = boundaryOf(headers['content-type'] ?? '');
+  const type = headers['content-type'] ?? 'of no type';
+  const boundary = /^multipart\/mixed;\s*boundary="?([^";\s]+)/i.exec(type)?.[1];
+  if (boundary === undefined) {
+    body.destroy();
+    throw foreignContent(type);
+  }
   const reader = new MultipartReader(piecesOf(body, signal), boundary, brokenOff);
   try {
-    for (const fileId of fileIds) {
+    for (const [index, fileId] of fileIds.entries()) {
       const part = await reader.next();
       if (part === undefined) throw wrongNumber();
-      yield await itemOf(fileId, part);
+      const item = await itemOf(fileId, part, deps);
+      if (item === undefined) return fileIds.slice(index);
+      yield item;
     }
     // After the last part only the end may follow, which shows that the answer was whole.
     if ((await reader.next()) !== undefined) throw wrongNumber();
+    return [];
   } finally {
     reader.stop();
     body.destroy();
   }
 }
 
-function boundaryOf(contentType: string): string {
-  const boundary = /^multipart\/mixed;\s*boundary="?([^";\s]+)/i.exec(contentType)?.[1];
-  if (boundary === undefined) throw new CairnError('internal', `the answer is of type ${contentType}`);
-  return boundary;
-}
-
 function brokenOff(how: string): CairnError {
   return new CairnError('unavailable', `the answer broke off: ${how}`);
 }
 
-async function itemOf(fileId: string, { headers, body }: Part): Promise<BatchDownloaded> {
+async function itemOf(fileId: string, { headers, body }: Part, deps: CheckDeps): Promise<BatchDownloaded | undefined> {
   if (headers.get('x-code') !== '0') {
     return { fileId, error: errorOfItem(JSON.parse(await textOf(body)) as ErrorBody) };
   }
+  const manifest = manifestNamedBy((name) => headers.get(name));
+  if (manifest === undefined) return undefined;
+  async function* checked(): AsyncGenerator<Uint8Array> {
+    yield* (await openFileCheck(manifest, deps))(body);
+  }
   const fileName = parse(headers.get('content-disposition') ?? 'attachment').parameters.filename ?? '';
-  return { fileId, fileName, fileSize: Number(headers.get('content-length')), content: body };
+  return { fileId, fileName, fileSize: Number(headers.get('content-length')), content: checked() };
 }
 
 function wrongNumber(): CairnError {

@@ -1,23 +1,33 @@
 // Files by name and version, on any of several servers: the client of the LumeoFS API, as Node has it.
 
+import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseWhenCanceled } from '../../base/interruptible.js';
 import { limits } from '../../base/limits.js';
 import { ordinaryFile, readFileFrom } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
+import { hashEngine } from '../../blake3/hasher.js';
 import { formatChunkId } from '../../chunk/chunk.js';
+import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
 import type { Credentials, Patience } from '../connect-options.js';
 import { rangeHeader } from './asked-part.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
+import {
+  type CheckDeps,
+  manifestNamedBy,
+  type NamedManifest,
+  openFileCheck,
+  refuseForeignContent,
+  wantsManifest,
+} from './checked-download.js';
 import { compressed } from './compressed-body.js';
 import { FileCache } from './file-cache.js';
 import type { FileDetails, FileEntry, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
-import { jsonBody, query } from './http-call.js';
+import { filePath, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
 import { partOfAnswer } from './part-of-answer.js';
 import { dataOf, piecesOf } from './read-body.js';
@@ -28,7 +38,7 @@ import { type OpenedDownload, resumedDownload } from './resumed-download.js';
 export interface FileClientOptions extends Credentials, Patience {
   /** `HOST:PORT` or URLs; if one does not answer, the next is asked. */
   readonly addresses: readonly string[];
-  /** The most connections to each address. */
+  /** The most connections to each address; as many again may fetch manifests for downloads. */
   readonly maxConnections?: number | undefined;
   /** Remember the details of files, and only ask the server whether they still hold. Off by default. */
   readonly enableCache?: boolean | undefined;
@@ -45,6 +55,10 @@ export interface RecoveredChunks {
   readonly mended_copies: number;
   /** Ids of the chunks of which no whole copy is left. */
   readonly lost_chunks: readonly string[];
+}
+
+interface OpenedFile extends OpenedDownload {
+  readonly manifest: NamedManifest | undefined;
 }
 
 /** Servers of this API compress only for clients that say that they prefer gzip to plain bytes. */
@@ -101,7 +115,13 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    * Stores content that can be read again, from any byte on. Continues an upload of it that was
    * broken off, if the checksums of what the server has match the beginning of this content.
    */
-  uploadResumable(name: string, size: number, read: ReadFrom, options: UploadFileOptions = {}): Promise<UploadedFile> {
+  async uploadResumable(
+    name: string,
+    size: number,
+    read: ReadFrom,
+    options: UploadFileOptions = {},
+  ): Promise<UploadedFile> {
+    if (typeof read !== 'function') throw wrongType('read', 'a function', read);
     return resumableUpload({
       ...{ name, size, ifExists: options.ifExists ?? 'version', copiesMin: options.copiesMin, read },
       list: () => this.listUploadSessions({ pageSize: limits.filesPageCountMax }),
@@ -127,10 +147,12 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    * connection is lost or the signal is aborted, the whole call fails; files before the one under way may have been stored.
    */
   async uploadBatch(files: readonly NamedContent[], call: BatchCall = {}): Promise<BatchUploaded[]> {
+    if (!Array.isArray(files)) throw wrongType('files', 'an array', files);
     checkBatch(files.length);
     if (files.length === 0) return [];
+    const form = formOf(files, this.#random);
     const names = files.map(({ name }) => name);
-    const results = await uploadForm(this.#caller, names, formOf(files, this.#random), call);
+    const results = await uploadForm(this.#caller, names, form, call);
     for (const { stored } of results) if (stored !== undefined) this.#cache.delete(stored.file_id);
     return results;
   }
@@ -139,21 +161,43 @@ export class FileClient extends BasicFileClient<ResumableSession> {
    * Has servers make the missing and damaged copies of chunks again, and waits for the end of that; for admins. Throws `not_found` when
    * no server has one of the chunks.
    */
-  async recoverChunks(chunks: readonly BlobHash[], signal?: AbortSignal): Promise<RecoveredChunks> {
-    const request = jsonBody({ chunk_ids: chunks.map((hash) => formatChunkId({ hash })) });
+  async recoverChunks(chunks: readonly HashInput[], signal?: AbortSignal): Promise<RecoveredChunks> {
+    const request = jsonBody({
+      chunk_ids: arrayArgument(chunks, 'chunks', hashArgument).map((hash) => formatChunkId({ hash })),
+    });
     const start = { method: 'POST', path: '/api/v1/recovery/start', isIdempotent: true, signal, ...request } as const;
     let task = await this.#caller.data<RecoveredChunks & { readonly task_id: string; readonly status: string }>(start);
     while (task.status !== 'completed') {
-      await sleep(this.#clock, limits.recoveryQuestionMilliseconds, signal);
+      await this.#caller.pending.run(signal, (linked) =>
+        sleep(this.#clock, limits.recoveryQuestionMilliseconds, linked),
+      );
       refuseWhenCanceled(signal);
       task = await this.#caller.data(json(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }
     return task;
   }
 
-  /** The bytes as they come. The caller must read the stream to its end, or destroy it. */
+  /**
+   * The bytes as they come. A whole file is checked against its manifest, and the stream fails with `corrupt` if it differs; a
+   * range is not checked. The caller must read the stream to its end, or destroy it.
+   */
   async downloadStream(fileId: string, options: DownloadFileOptions = {}): Promise<Readable> {
-    return options.length === 0 ? Readable.from([]) : (await this.#open(fileId, options, undefined)).body;
+    const { version, start = 0, length, signal } = options;
+    if (length === 0) return Readable.from([]);
+    const { body, manifest } = await this.#open(fileId, options, undefined);
+    if (start !== 0 || length !== undefined) return body;
+    if (manifest === undefined) {
+      // A proxy has dropped the entity tag, so the response does not say which version it is.
+      body.destroy();
+      return Readable.from(this.downloadAll(await this.info(fileId, { version }), { signal }), { objectMode: false });
+    }
+    try {
+      const check = await openFileCheck(manifest, this.#checkDeps(signal));
+      return streamOf(check(piecesOf(body, signal)), body);
+    } catch (error) {
+      body.destroy();
+      throw error;
+    }
   }
 
   /** Throws `conflict` if the content has another entity tag than `tag`. */
@@ -161,25 +205,37 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     fileId: string,
     { version, start = 0, length, signal }: DownloadFileOptions,
     tag: string | undefined,
-  ): Promise<OpenedDownload> {
+  ): Promise<OpenedFile> {
     const part = { start, length };
+    const isWhole = start === 0 && length === undefined;
     const headers = {
       // Only whole files are compressed, because ranges count the plain bytes.
-      ...(this.#compression && start === 0 && length === undefined && { 'accept-encoding': acceptsGzip }),
+      ...(this.#compression && isWhole && { 'accept-encoding': acceptsGzip }),
+      ...(isWhole && wantsManifest),
       ...(tag !== undefined && { 'if-range': tag }),
       ...rangeHeader(part),
     };
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}${query({ version })}`;
+    const path = `${filePath(fileId)}${query({ version })}`;
     const answer = await this.#caller.call({ ...json(path, signal), headers });
     // A weak tag means the same content, compressed on the way.
     const found = answer.headers.etag?.replace(/^W\//, '');
-    if (tag !== undefined && found !== tag) {
+    const header = (name: string) => answer.headers[name] as string | undefined;
+    try {
+      refuseForeignContent(header);
+      if (tag !== undefined && found !== tag)
+        throw new CairnError('conflict', 'the file has changed while it was read');
+    } catch (error) {
       answer.body.destroy();
-      throw new CairnError('conflict', 'the file has changed while it was read');
+      throw error;
     }
-    return { body: partOfAnswer(answer, part), tag: found };
+    return { body: partOfAnswer(answer, part), tag: found, manifest: manifestNamedBy(header) };
   }
 
+  #checkDeps(signal: AbortSignal | undefined): CheckDeps {
+    return { engine: hashEngine, signal, call: (call) => this.#caller.call({ ...call, servesDownload: true }) };
+  }
+
+  /** What `downloadStream` brings, in one piece of memory. */
   async download(fileId: string, options?: DownloadFileOptions): Promise<Buffer> {
     const pieces: Uint8Array[] = [];
     const body = await this.downloadStream(fileId, options);
@@ -188,27 +244,63 @@ export class FileClient extends BasicFileClient<ResumableSession> {
   }
 
   /**
-   * All bytes of a version that `info` has described. If a connection breaks,
-   * the download goes on where it broke. Breaking off closes the connection.
+   * All bytes of a version that `info` or `list` has described, checked against its manifest: `corrupt` if they differ. If a
+   * connection breaks, the download resumes where it broke. Leaving the loop closes the connection.
    */
-  downloadAll(
-    { file_id, version, file_size }: FileEntry,
+  async *downloadAll(
+    file: FileEntry & Pick<FileDetails, 'manifest'>,
     { signal }: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<Uint8Array> {
-    const open = (start: number, tag: string | undefined) => this.#open(file_id, { version, start, signal }, tag);
-    return resumedDownload({ size: file_size, signal, open });
+    if (typeof file?.file_size !== 'number') throw wrongType('file', 'what info() returns', file);
+    const { file_id: fileId, version, file_size: size } = file;
+    if (size === 0) return;
+    const open = (start: number, tag: string | undefined) => this.#open(fileId, { version, start, signal }, tag);
+    const first = await open(0, undefined);
+    try {
+      const root = file.manifest ?? first.manifest?.root ?? (await this.#manifestOf(file, signal));
+      const manifest =
+        root === undefined ? undefined : { root: hashArgument(root, 'file.manifest'), inline: first.manifest?.inline };
+      const check = await openFileCheck(manifest, this.#checkDeps(signal));
+      const unread = [first];
+      yield* check(resumedDownload({ size, signal, open: async (start, tag) => unread.pop() ?? open(start, tag) }));
+    } finally {
+      first.body.destroy();
+    }
+  }
+
+  async #manifestOf({ file_id, version }: FileEntry, signal: AbortSignal | undefined): Promise<string | undefined> {
+    const path = `${filePath(file_id)}/info${query({ version })}`;
+    return (await this.#caller.data<FileDetails>({ ...json(path, signal), servesDownload: true })).manifest;
   }
 
   /**
-   * Up to a thousand files with one request, in the order asked for, or the reason for each that cannot be
-   * had. Throws `unavailable` if the answer breaks off. If the caller breaks off, the connection is closed.
+   * Up to a thousand files with one request, in the order asked for, or the reason for each that cannot be had. Each `content` is
+   * checked as by `downloadAll`. Throws `unavailable` if the response breaks off. Leaving the loop closes the connection.
    */
   async *downloadBatch(
     fileIds: readonly string[],
     { signal }: { readonly signal?: AbortSignal | undefined } = {},
   ): AsyncGenerator<BatchDownloaded, void, undefined> {
-    checkBatch(fileIds.length);
-    if (fileIds.length > 0) yield* downloadParts(this.#caller, fileIds, signal);
+    checkBatch(arrayArgument(fileIds, 'fileIds', stringArgument).length);
+    if (fileIds.length === 0) return;
+    const uncheckable = yield* downloadParts(this.#caller, fileIds, this.#checkDeps(signal));
+    for (const fileId of uncheckable) yield* this.#downloadAlone(fileId, signal);
+  }
+
+  /** One item of a batch, by requests of its own. */
+  async *#downloadAlone(fileId: string, signal: AbortSignal | undefined): AsyncGenerator<BatchDownloaded> {
+    refuseWhenCanceled(signal);
+    const info = await this.info(fileId).catch((error: unknown) => {
+      if (error instanceof CairnError && ['not_found', 'invalid_argument'].includes(error.code)) return error;
+      throw error;
+    });
+    if (info instanceof CairnError) return yield { fileId, error: info };
+    const content = this.downloadAll(info, { signal });
+    try {
+      yield { fileId, fileName: posix.basename(info.file_name), fileSize: info.file_size, content };
+    } finally {
+      await content.return(undefined);
+    }
   }
 
   /** Throws `not_found` if there is no such file or version. */
@@ -216,7 +308,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     fileId: string,
     { version }: { readonly version?: number | undefined } = {},
   ): Promise<FileDetails> {
-    const path = `/api/v1/files/${encodeURIComponent(fileId)}/info${query({ version })}`;
+    const path = `${filePath(fileId)}/info${query({ version })}`;
     const known = version === undefined ? this.#cache.get(fileId) : undefined;
     const answer = await this.#caller.call({ ...json(path), headers: known && { 'if-none-match': known.etag } });
     if (answer.status === 304 && known !== undefined) {
@@ -229,9 +321,26 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     return data;
   }
 
+  /** Ends all connections. Pending calls reject with `canceled`. */
   close(): void {
     this.#caller.close();
   }
+}
+
+/** Destroying the stream destroys `body` first, because a generator that waits for it cannot return before. */
+function streamOf(pieces: AsyncGenerator<Uint8Array>, body: Readable): Readable {
+  return new Readable({
+    read() {
+      pieces.next().then(
+        ({ done, value }) => this.push(done ? null : value),
+        (error: Error) => this.destroy(error),
+      );
+    },
+    destroy(error, done) {
+      body.destroy();
+      pieces.return(undefined).then(() => done(error), done);
+    },
+  });
 }
 
 function checkBatch(count: number): void {

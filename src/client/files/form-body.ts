@@ -3,12 +3,14 @@
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { uniqueName } from '../../base/random.js';
+import { stringArgument } from '../arguments.js';
+import { type ContentInput, sourceArgument } from '../content-argument.js';
 import { sourceError } from '../error-codes.js';
 
 /** A file to be stored, of any length. A stream is first read when its turn comes. */
 export interface NamedContent {
   readonly name: string;
-  readonly content: Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+  readonly content: ContentInput;
   readonly contentType?: string | undefined;
 }
 
@@ -20,9 +22,13 @@ export interface Form {
 /** Throws `invalid_argument` for a name or a type that a form cannot carry. What a stream throws is thrown by the body. */
 export function formOf(files: readonly NamedContent[], random: Random): Form {
   const boundary = uniqueName(random);
+  const contents = files.map((file, index) => {
+    stringArgument(file?.name, `files[${index}].name`);
+    return sourceArgument(file.content, `files[${index}].content`);
+  });
   const heads = files.map((file) => Buffer.from(`--${boundary}\r\n${headOf(file)}\r\n\r\n`));
   async function* body(): AsyncGenerator<Uint8Array> {
-    for (const [i, { content }] of files.entries()) {
+    for (const [i, content] of contents.entries()) {
       yield heads[i]!;
       if (content instanceof Uint8Array) yield content;
       else yield* pieces(content);
@@ -33,7 +39,7 @@ export function formOf(files: readonly NamedContent[], random: Random): Form {
   return { contentType: `multipart/form-data; boundary=${boundary}`, body: body() };
 }
 
-async function* pieces(content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* pieces(content: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   try {
     yield* content;
   } catch (error) {

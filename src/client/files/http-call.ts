@@ -1,5 +1,8 @@
 // Calls of the file API, as clients describe them to the object that sends them.
 
+import { stringArgument } from '../arguments.js';
+import type { PendingCalls } from '../pending-calls.js';
+
 export interface HttpCall<Body = Uint8Array> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';
   /** Includes the query. */
@@ -12,6 +15,7 @@ export interface HttpCall<Body = Uint8Array> {
 }
 
 export interface FileCalls {
+  readonly pending: PendingCalls;
   /** The `data` of an answer in JSON. Rejects with the server's error. */
   data<T>(call: HttpCall): Promise<T>;
   /** As `Attempts.pause`, for callers who make a call again by themselves. */
@@ -22,6 +26,10 @@ export type SentBody = { readonly body: Uint8Array } & Pick<HttpCall, 'headers'>
 
 export function jsonBody(value: unknown): SentBody {
   return { body: new TextEncoder().encode(JSON.stringify(value)), headers: { 'content-type': 'application/json' } };
+}
+
+export function filePath(fileId: string): string {
+  return `/api/v1/files/${encodeURIComponent(stringArgument(fileId, 'fileId'))}`;
 }
 
 /** A query with the fields that are not undefined. */

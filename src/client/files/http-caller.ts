@@ -15,6 +15,7 @@ import { Attempts, isForOthers } from '../attempts.js';
 import { authorizationOf, type Credentials, type Patience, tlsOptions } from '../connect-options.js';
 import { connectionFailure } from '../connection-failure.js';
 import { isBrokenConnection } from '../error-codes.js';
+import { closedError, type PendingCalls } from '../pending-calls.js';
 import { answeredError } from './answered-error.js';
 import type { FileCalls, HttpCall } from './http-call.js';
 import { bodyOf, readingIntoOwnMemory } from './long-body.js';
@@ -36,6 +37,8 @@ type Body = Uint8Array | AsyncIterable<Uint8Array> | (() => AsyncIterable<Uint8A
 interface Call extends HttpCall<Body> {
   /** Return an answer of any status, instead of throwing from status 300 on. */
   readonly takesAnyStatus?: boolean | undefined;
+  /** A download waits for this call. It uses a second pool of connections, since downloads may hold all of the first. */
+  readonly servesDownload?: boolean | undefined;
 }
 
 /** An answer with a status below 300, with 304, or with any status if the call takes that. */
@@ -51,17 +54,20 @@ export class HttpCaller implements FileCalls {
   readonly #options: HttpCallerOptions;
   readonly #attempts: Attempts<Address>;
   readonly #authorization: string | undefined;
-  readonly #http: HttpAgent;
-  readonly #https: HttpsAgent;
+  readonly #pool: Pool;
+  readonly #secondPool: Pool;
 
   /** Throws `invalid_argument` for an address that is not valid. */
   constructor(options: HttpCallerOptions, clock: Clock, random: Random) {
     this.#options = options;
     this.#attempts = new Attempts(options.addresses.map(addressOf), options, clock, random);
     this.#authorization = authorizationOf(options);
-    const agent = { keepAlive: true, maxSockets: options.maxConnections };
-    this.#http = readingIntoOwnMemory(new HttpAgent(agent));
-    this.#https = readingIntoOwnMemory(new HttpsAgent({ ...agent, ...tlsOptions(options) }));
+    this.#pool = createPool(options);
+    this.#secondPool = createPool(options);
+  }
+
+  get pending(): PendingCalls {
+    return this.#attempts.pending;
   }
 
   /** Rejects with the server's error, or with `unavailable` or `timeout` if no server could be reached. */
@@ -83,16 +89,20 @@ export class HttpCaller implements FileCalls {
   }
 
   close(): void {
-    this.#http.destroy();
-    this.#https.destroy();
+    this.pending.close();
+    for (const { http, https } of [this.#pool, this.#secondPool]) {
+      http.destroy();
+      https.destroy();
+    }
   }
 
   async #attempt(address: Address, call: Call): Promise<HttpAnswer> {
     const { method, path, headers, body, takesAnyStatus, signal } = call;
     const { origin, host, isTls, prefix } = address;
+    const pool = call.servesDownload ? this.#secondPool : this.#pool;
     const request = (isTls ? httpsRequest : httpRequest)(`${origin}${prefix}${path}`, {
       method,
-      agent: isTls ? this.#https : this.#http,
+      agent: isTls ? pool.https : pool.http,
       timeout: this.#options.connectTimeoutMilliseconds,
       headers: {
         ...headers,
@@ -102,6 +112,10 @@ export class HttpCaller implements FileCalls {
       ...(signal && { signal }),
     });
     let arrived: Readable | undefined;
+    let response: IncomingMessage | undefined;
+    // Destroying the pool is not enough: a request that waits for a connection would get a new one, and a download would resume.
+    const stopListening = this.pending.onClose(() => (response ?? request).destroy(closedError()));
+    request.once('close', stopListening);
     request.once('socket', (socket) => {
       const isConnected = () => socket.setTimeout(this.#options.timeoutMilliseconds);
       if (socket.connecting) socket.once('connect', isConnected);
@@ -121,6 +135,7 @@ export class HttpCaller implements FileCalls {
       sourceFailure = error;
     }).catch(() => {});
     const answer = await answered;
+    response = answer;
     arrived = answer;
     // Whoever goes on with an answer that broke off does so at another server.
     answer.once('error', () => {
@@ -136,8 +151,24 @@ export class HttpCaller implements FileCalls {
     }
     arrived = bodyOf(answer);
     const isGzip = answer.headers['content-encoding'] === 'gzip';
-    return { status, headers: answer.headers, address, body: isGzip ? gunzipped(arrived) : arrived };
+    const content = isGzip ? gunzipped(arrived) : arrived;
+    // The stream may fail before the caller begins to read it. It throws the error then.
+    content.on('error', () => {});
+    return { status, headers: answer.headers, address, body: content };
   }
+}
+
+interface Pool {
+  readonly http: HttpAgent;
+  readonly https: HttpsAgent;
+}
+
+function createPool(options: HttpCallerOptions): Pool {
+  const agent = { keepAlive: true, maxSockets: options.maxConnections };
+  return {
+    http: readingIntoOwnMemory(new HttpAgent(agent)),
+    https: readingIntoOwnMemory(new HttpsAgent({ ...agent, ...tlsOptions(options) })),
+  };
 }
 
 /** The plain bytes of a compressed answer. If either of the two streams ends, so does the other. */

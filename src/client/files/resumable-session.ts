@@ -5,13 +5,14 @@ import { createHash } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
 import type { NumberedPage, ReceivedChunk, SessionState } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
 import { octets, UploadSession, type UploadSessionParts } from './upload-session.js';
 
 /** Gives the bytes of a file from `start` on. */
-export type ReadFrom = (start: number) => Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+export type ReadFrom = (start: number) => ContentInput;
 
 export interface ResumableSessionParts extends UploadSessionParts {
   readonly calls: HttpCaller;
@@ -61,7 +62,7 @@ export class ResumableSession extends UploadSession {
         this.#calls.data<SessionState>({
           ...call,
           headers: { ...octets, 'content-length': length - start },
-          body: () => firstBytes(read(first + start), length - start),
+          body: () => firstBytes(piecesArgument(read(first + start), 'the result of read()'), length - start),
         }),
       signal,
     );
@@ -71,14 +72,14 @@ export class ResumableSession extends UploadSession {
    * Whether the bytes that the server has are the beginning of this content, which is read only that
    * far. Also false if that cannot be found out, or if another sender is sending at this moment.
    */
-  async isBeginningOf(content: Iterable<Uint8Array> | AsyncIterable<Uint8Array>): Promise<boolean> {
+  async isBeginningOf(content: ContentInput): Promise<boolean> {
     const { sender, uploaded_size: size } = this.state;
     if (typeof sender !== 'string') return false;
     const chunks = this.#chunks();
     let chunk = await chunks.next();
     let sha256 = createHash('sha256');
     let [at, left] = [0, chunk.value?.size ?? 0];
-    for await (const piece of content) {
+    for await (const piece of piecesArgument(content, 'content')) {
       for (let rest = piece; rest.length > 0 && !chunk.done; ) {
         const taken = rest.subarray(0, left);
         sha256.update(taken);

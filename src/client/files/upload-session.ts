@@ -5,6 +5,7 @@
 import { parseTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { type BytesInput, bytesArgument } from '../content-argument.js';
 import { isBrokenConnection } from '../error-codes.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { FileCalls, HttpCall, SentBody } from './http-call.js';
@@ -69,7 +70,8 @@ export class UploadSession {
   }
 
   /** Sends the next part, of any length. Throws `conflict` if another sender has sent since the state that this object knows. */
-  async uploadChunk(bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
+  async uploadChunk(chunk: BytesInput, signal?: AbortSignal): Promise<void> {
+    const bytes = bytesArgument(chunk, 'bytes');
     const { calls, prepare } = this.#parts;
     const most = this.#state.chunk_size ?? bytes.length;
     for (let at = 0; at < bytes.length; at += most) {

@@ -52,7 +52,12 @@ function pathOf({ parent, name }: DescMethod): string {
 }
 
 function encode<Input extends DescMessage>(input: Input, message: MessageInitShape<Input>): Uint8Array {
-  return envelopeOf(toBinary(input, create(input, message)));
+  try {
+    return envelopeOf(toBinary(input, create(input, message)));
+  } catch (cause) {
+    // The library's message names the field.
+    throw new CairnError('invalid_argument', `an argument has the wrong type: ${(cause as Error).message}`, { cause });
+  }
 }
 
 function common<Method extends DescMethod>(method: Method) {

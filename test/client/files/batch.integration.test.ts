@@ -8,6 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
+import { fileHeaders } from '../../support/file-headers.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
@@ -266,7 +267,13 @@ describe('a batch upload', () => {
 describe('a batch download', () => {
   const large = bytes(8_000_000);
 
-  const head = (length: number) => `--b\r\nX-Code: 0\r\nContent-Length: ${length}\r\n\r\n`;
+  /** The head of a part that has the first of the digits 1234567890, each a chunk. */
+  const head = (length: number) => {
+    const { etag, 'cairn-manifest': manifest } = fileHeaders(
+      ...[...'1234567890'.slice(0, length)].map((digit) => Buffer.from(digit)),
+    );
+    return `--b\r\nX-Code: 0\r\nContent-Length: ${length}\r\nETag: ${etag}\r\nCairn-Manifest: ${manifest}\r\n\r\n`;
+  };
 
   async function idsOf(count: number): Promise<string[]> {
     const batch = Array.from({ length: count }, (_, i) => ({ name: `${i}`, content: large }));
@@ -345,7 +352,7 @@ describe('a batch download', () => {
     { name: 'ends behind a part', body: `${head(1)}1\r\n`, code: 'unavailable' },
     { name: 'has fewer parts', body: `${head(1)}1\r\n--b--`, code: 'internal' },
     { name: 'has more parts', body: `${`${head(1)}1\r\n`.repeat(3)}--b--`, code: 'internal' },
-    { name: 'is something else', body: '', type: 'text/html', code: 'internal' },
+    { name: 'is something else', body: '', type: 'text/html', code: 'corrupt' },
   ])('whose answer $name fails', async ({ body, type = 'multipart/mixed; boundary=b', code }) => {
     const address = await fake((_request, response) => response.writeHead(200, { 'content-type': type }).end(body));
     const read = async () => {

@@ -15,6 +15,7 @@ import { limits } from '../../../src/base/limits.js';
 import { MemoryStore } from '../../../src/cas/memory-store.js';
 import { FileClient, type FileClientOptions } from '../../../src/client/files/file-client.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
+import { fileHeaders } from '../../support/file-headers.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';
 
@@ -182,8 +183,10 @@ describe('a compressed download', () => {
       onClosed = resolve;
     });
     const address = await fake((request, response) => {
-      const body = gzipSync(bytes(1_000_000));
-      response.writeHead(200, { 'content-encoding': 'gzip', 'content-length': body.length });
+      const plain = bytes(1_000_000);
+      const body = gzipSync(plain);
+      const checkable = fileHeaders(plain.subarray(0, 100_000), plain.subarray(100_000));
+      response.writeHead(200, { ...checkable, 'content-encoding': 'gzip', 'content-length': body.length });
       response.write(body.subarray(0, 500_000));
       socket = request.socket.on('close', onClosed).on('error', () => {});
     });

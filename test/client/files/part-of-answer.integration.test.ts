@@ -5,10 +5,13 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { FileClient } from '../../../src/client/files/file-client.js';
+import { fileHeaders } from '../../support/file-headers.js';
 
 const content = Buffer.from(Array.from({ length: 100_000 }, (_, i) => i % 251));
 const file = { file_id: 'f_000000000001', file_name: 'a', file_size: content.length, version: 1 };
 const entry = { ...file, created_at: '', modified_at: '' };
+
+const checkable = fileHeaders(content);
 
 let answer: (response: ServerResponse, headers: IncomingHttpHeaders) => void;
 let server: Server;
@@ -25,7 +28,7 @@ afterEach(() => {
   server.close();
 });
 
-const whole = (response: ServerResponse) => response.writeHead(200, { etag: '"a"' }).end(content);
+const whole = (response: ServerResponse) => response.writeHead(200, checkable).end(content);
 const partly = (range: string, bytes: Buffer) => (response: ServerResponse) =>
   response.writeHead(206, { 'content-range': range }).end(bytes);
 
@@ -80,7 +83,7 @@ describe('a download that broke off', () => {
       asked.push(headers);
       if (asked.length > 1) next(response, headers);
       else {
-        response.writeHead(200, { etag: '"a"', 'content-length': content.length });
+        response.writeHead(200, { ...checkable, 'content-length': content.length });
         response.write(content.subarray(0, 50_000), () => response.destroy());
       }
     };
@@ -90,7 +93,7 @@ describe('a download that broke off', () => {
   it('goes on behind what came, where ranges are not known', async () => {
     const asked = breakingOff(whole);
     expect((await read(files.downloadAll(entry))).equals(content)).toBe(true);
-    expect(asked[1]).toMatchObject({ 'if-range': '"a"', range: 'bytes=50000-' });
+    expect(asked[1]).toMatchObject({ 'if-range': checkable.etag, range: 'bytes=50000-' });
   });
 
   it.each([

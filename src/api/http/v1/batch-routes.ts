@@ -9,10 +9,12 @@ import type { FileService } from '../../../file/file-service.js';
 import { isServerFault, toLumeoError } from '../../error-map.js';
 import { storedFile, storedFileData } from '../../file-shapes.js';
 import { type Answer, piecesOf } from '../answer.js';
+import { blobTag } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
 import type { FileRoutesParts } from './file-routes.js';
+import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
 import { count, errorBody, ifExistsQuery } from './schemas.js';
 
@@ -183,11 +185,13 @@ async function* filePieces(
     let first: IteratorResult<Uint8Array>;
     try {
       const file = await files.open(fileId);
+      const manifest = await inlineManifest(exchange, file);
       bytes = file.bytes(undefined, { signal: exchange.signal, recycles: true });
       first = await bytes.next();
       const { info } = file;
       const head = `Content-Type: application/octet-stream\r\nContent-Length: ${info.size}\r\nX-Code: 0\r\n`;
-      yield Buffer.from(`${start}${head}Content-Disposition: ${dispositionOf(info)}\r\n\r\n`);
+      const check = `ETag: ${blobTag(info.manifest)}\r\n${manifest === undefined ? '' : `Cairn-Manifest: ${manifest}\r\n`}`;
+      yield Buffer.from(`${start}${head}${check}Content-Disposition: ${dispositionOf(info)}\r\n\r\n`);
     } catch (error) {
       const body = errorOfItem(exchange, error);
       const json = JSON.stringify(body);

@@ -12,13 +12,15 @@ import { type Answer, piecesOf } from '../answer.js';
 import { blobTag, lastModified } from '../conditions.js';
 import { answerByCondition, answerContent } from '../content-answer.js';
 import type { Exchange } from '../exchange.js';
+import { inlineManifest } from './inline-manifest.js';
 import { throughZlib } from './through-zlib.js';
 
 const contentType = 'application/octet-stream';
 
-export function downloadFile(exchange: Exchange, random: Random, file: OpenFile): Answer {
+export async function downloadFile(exchange: Exchange, random: Random, file: OpenFile): Promise<Answer> {
   const { info } = file;
   const tag = blobTag(info.manifest);
+  const manifest = await inlineManifest(exchange, file);
   const headers = {
     etag: tag,
     'last-modified': lastModified(info.modifiedAt, exchange.clock.now()),
@@ -28,6 +30,7 @@ export function downloadFile(exchange: Exchange, random: Random, file: OpenFile)
     'content-disposition': dispositionOf(info),
     'x-content-type-options': 'nosniff',
     vary: 'accept-encoding, origin',
+    ...(manifest !== undefined && { 'cairn-manifest': manifest }),
   };
   const unmodified = answerByCondition(exchange, tag, headers, info.modifiedAt);
   if (unmodified !== undefined) return unmodified;

@@ -1,0 +1,100 @@
+// Checks names and digests where they enter the library, since JavaScript has no compiler that does. Each function converts a value
+// or throws `invalid_argument` with the name of the argument.
+
+import { type BlobHash, type Digest, hashLength, parseHash, toDigest } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
+import type { ExpectedBlob } from '../base/expected-blob.js';
+
+/** A hash with the blob's size. The hash may be text. */
+export type DigestInput = Digest | { readonly hash: BlobHash | string; readonly size: number };
+
+/** A blob's name: its hash as bytes or as text (`blake3:<64 hex digits>`, or the digits alone), or its digest. */
+export type HashInput = BlobHash | string | DigestInput;
+
+export function wrongArgument(name: string, problem: string): CairnError {
+  return new CairnError('invalid_argument', `${name} ${problem}`, { subject: { kind: 'parameter', id: name } });
+}
+
+export function wrongType(name: string, expected: string, value: unknown): CairnError {
+  const type =
+    value === null ? 'null' : typeof value === 'object' ? (value.constructor?.name ?? 'Object') : typeof value;
+  return wrongArgument(name, `must be ${expected}, not ${type}`);
+}
+
+export function stringArgument(value: string, name: string): string {
+  if (typeof value === 'string') return value;
+  throw wrongType(name, 'a string', value);
+}
+
+/** Accepts an iterable or an async iterable of items. Strings and bytes are iterable, too, but are one item. */
+export function checkSequence(value: unknown, name: string): void {
+  const isObject = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value);
+  if (isObject && (Symbol.asyncIterator in value || Symbol.iterator in value)) return;
+  throw wrongType(name, 'an array or another iterable', value);
+}
+
+/** Converts each element of an array; errors name it as `name[index]`. */
+export function arrayArgument<In, Out>(
+  values: readonly In[],
+  name: string,
+  convert: (value: In, name: string) => Out,
+): Out[] {
+  if (!Array.isArray(values)) throw wrongType(name, 'an array', values);
+  return Array.from(values, (value: In, index) => {
+    try {
+      return convert(value, name);
+    } catch {
+      // Arrays have thousands of elements, so the exact name is built only for the one that fails.
+      return convert(value, `${name}[${index}]`);
+    }
+  });
+}
+
+export function hashArgument(value: HashInput, name: string): BlobHash {
+  return hasHash(value) ? bareHash(value.hash, `${name}.hash`) : bareHash(value, name);
+}
+
+/** Returns the value itself if it needs no conversion. */
+export function digestArgument(value: DigestInput, name: string): Digest {
+  if (!hasHash(value)) throw wrongType(name, 'a digest with a size, { hash, size }', value);
+  if (isExactDigest(value)) return value;
+  const hash = bareHash(value.hash, `${name}.hash`);
+  const size = typeof value.size === 'bigint' ? Number(value.size) : value.size;
+  if (!isSize(size)) throw wrongArgument(`${name}.size`, 'must be a whole number of bytes');
+  return toDigest(hash, size);
+}
+
+/** A hash, with the size if the value has one. */
+export function blobArgument(value: HashInput | ExpectedBlob, name: string): Digest | ExpectedBlob {
+  const hasSize = hasHash(value) && value.size !== undefined;
+  return hasSize ? digestArgument(value as DigestInput, name) : { hash: hashArgument(value as HashInput, name) };
+}
+
+/** Whether the value is a digest that needs no conversion. */
+export function isExactDigest(value: unknown): value is Digest {
+  return hasHash(value) && value.hash instanceof Uint8Array && value.hash.length === hashLength && isSize(value.size);
+}
+
+function hasHash(value: unknown): value is { readonly hash: unknown; readonly size?: unknown } {
+  return typeof value === 'object' && value !== null && 'hash' in value;
+}
+
+function isSize(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+function bareHash(value: unknown, name: string): BlobHash {
+  if (typeof value === 'string') {
+    try {
+      return parseHash(value);
+    } catch {
+      throw wrongArgument(name, `must be blake3:<64 hex digits>, not ${JSON.stringify(value.slice(0, 80))}`);
+    }
+  }
+  if (!ArrayBuffer.isView(value)) {
+    throw wrongType(name, 'a hash as bytes or as text (formatHash makes text that survives JSON)', value);
+  }
+  if (value.byteLength !== hashLength)
+    throw wrongArgument(name, `must have ${hashLength} bytes, not ${value.byteLength}`);
+  return (value instanceof Uint8Array ? value : new Uint8Array(value.buffer, value.byteOffset, hashLength)) as BlobHash;
+}

@@ -1,0 +1,97 @@
+// Checks content where it enters the library. Bytes are taken in any of JavaScript's forms, and text is encoded as UTF-8. Anything else
+// is refused with `invalid_argument` and the name of the argument, so that no value is stored as something that it is not.
+
+import type { BlobSource } from '../base/blob-store.js';
+import { slicesOf } from '../base/bytes.js';
+import { wrongArgument, wrongType } from './arguments.js';
+
+/** Bytes in memory, or text to be stored as UTF-8. */
+export type BytesInput = ArrayBufferView | ArrayBuffer | string;
+
+export type ContentInput = BytesInput | Blob | Iterable<BytesInput> | AsyncIterable<BytesInput>;
+
+const encoder = new TextEncoder();
+
+export function isBytesInput(value: unknown): value is BytesInput {
+  return ArrayBuffer.isView(value) || typeof value === 'string' || isArrayBuffer(value);
+}
+
+/** Not by `instanceof`, which fails for a buffer of another realm, such as an iframe or a test runner's sandbox. */
+function isArrayBuffer(value: unknown): value is ArrayBuffer {
+  return Object.prototype.toString.call(value) === '[object ArrayBuffer]';
+}
+
+/** Bytes are not copied. */
+export function bytesArgument(value: BytesInput, name: string): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  if (isArrayBuffer(value)) return new Uint8Array(value);
+  if (typeof value !== 'string') throw wrongType(name, 'bytes or a string', value);
+  if (/\p{Surrogate}/u.test(value))
+    throw wrongArgument(name, 'has half of a surrogate pair, which UTF-8 cannot encode');
+  return encoder.encode(value);
+}
+
+/** Bytes, or a stream that throws at the first piece of a wrong type. */
+export function sourceArgument(value: ContentInput, name: string): BlobSource {
+  if (isBytesInput(value)) return bytesArgument(value, name);
+  if (value instanceof Blob) return slicesOf(value);
+  if (typeof value !== 'object' || value === null || !(Symbol.asyncIterator in value || Symbol.iterator in value)) {
+    throw wrongType(name, 'bytes, a string, a Blob or a stream', value);
+  }
+  // A Node stream that was opened with an encoding has decoded its bytes. Only valid UTF-8 comes back as the same bytes.
+  const { readableEncoding: encoding } = value as { readonly readableEncoding?: string | null };
+  if (typeof encoding === 'string' && !/^utf-?8$/i.test(encoding)) {
+    throw wrongArgument(name, `decodes its bytes as ${encoding}: open it without an encoding`);
+  }
+  return { [Symbol.asyncIterator]: () => new CheckedPieces(value, name, typeof encoding === 'string') };
+}
+
+/** The same, always as pieces. */
+export function piecesArgument(value: ContentInput, name: string): Iterable<Uint8Array> | AsyncIterable<Uint8Array> {
+  const source = sourceArgument(value, name);
+  return source instanceof Uint8Array ? [source] : source;
+}
+
+/** Not a generator, because `return` must reach the source also while a `next` is pending. */
+class CheckedPieces implements AsyncIterator<Uint8Array> {
+  readonly #pieces: Iterator<BytesInput> | AsyncIterator<BytesInput>;
+  readonly #name: string;
+  readonly #isDecoded: boolean;
+  /** The first half of a surrogate pair that ended the last piece. */
+  #carried = '';
+
+  constructor(source: Iterable<BytesInput> | AsyncIterable<BytesInput>, name: string, isDecoded: boolean) {
+    this.#pieces = Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
+    this.#name = `a piece of ${name}`;
+    this.#isDecoded = isDecoded;
+  }
+
+  async next(): Promise<IteratorResult<Uint8Array>> {
+    const { done, value } = await this.#pieces.next();
+    try {
+      if (!done && typeof value === 'string') return { value: this.#encode(value) };
+      // Throws, since the second half will not come.
+      if (this.#carried !== '') bytesArgument(this.#carried, this.#name);
+      return done ? { done, value: undefined } : { value: bytesArgument(value, this.#name) };
+    } catch (error) {
+      this.return().catch(() => {});
+      throw error;
+    }
+  }
+
+  async return(): Promise<IteratorResult<Uint8Array>> {
+    await this.#pieces.return?.();
+    return { done: true, value: undefined };
+  }
+
+  #encode(piece: string): Uint8Array {
+    if (this.#isDecoded && piece.includes('\ufffd')) {
+      throw wrongArgument(this.#name, 'has U+FFFD, which replaces invalid UTF-8: open the stream without an encoding');
+    }
+    const text = this.#carried + piece;
+    const end = /[\ud800-\udbff]/.test(text.slice(-1)) ? text.length - 1 : text.length;
+    this.#carried = text.slice(end);
+    return bytesArgument(text.slice(0, end), this.#name);
+  }
+}

@@ -1,0 +1,166 @@
+// The library as JavaScript calls it: input is converted rightly, or refused by name.
+
+import { Readable } from 'node:stream';
+import { buffer, text } from 'node:stream/consumers';
+import { runInNewContext } from 'node:vm';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { MemoryStore } from '../../src/cas/memory-store.js';
+import * as browser from '../../src/client/browser.js';
+import { type CairnClient, connect, digestBlob, FileClient, formatHash } from '../../src/client/client.js';
+import { type Served, serve } from '../support/served.js';
+import { uploadTree } from '../support/upload-tree.js';
+
+let served: Served;
+let client: CairnClient;
+let files: FileClient;
+
+beforeAll(async () => {
+  served = await serve(new MemoryStore());
+  client = connect(served.url);
+  files = new FileClient({ addresses: [served.url] });
+});
+afterAll(async () => {
+  client.close();
+  files.close();
+  await served.server.close();
+});
+
+/** What the compiler would not let through. */
+const untyped = (value: unknown) => value as never;
+const decoded = (bytes: Buffer, encoding: BufferEncoding) =>
+  Readable.from([bytes], { objectMode: false }).setEncoding(encoding);
+
+const content = 'né 😀!!!!';
+const bytes = Buffer.from(content);
+const digest = digestBlob(bytes);
+const copy = () => new Uint8Array(bytes).buffer;
+
+describe.each([
+  { name: 'a string', make: () => content },
+  { name: 'an ArrayBuffer', make: copy },
+  { name: 'a Uint16Array', make: () => new Uint16Array(copy()) },
+  { name: 'a DataView of a part', make: () => new DataView(new Uint8Array([0, ...bytes]).buffer, 1) },
+  { name: 'bytes of another realm', make: () => runInNewContext(`new Uint8Array([${[...bytes]}]).buffer`) },
+  { name: 'a Blob', make: () => new Blob([content]) },
+  { name: 'a stream of text', make: () => Readable.from(['né ', '', '😀!!!!']) },
+  { name: 'text cut inside a character', make: () => [content.slice(0, 4), content.slice(4)] },
+  { name: 'a stream with the encoding UTF-8', make: () => decoded(bytes, 'utf8') },
+  { name: 'a web stream', make: () => new Blob([content]).stream() },
+])('$name', ({ name, make }) => {
+  it('is stored as a blob', async () => {
+    expect((await client.put(make())).digest).toEqual(digest);
+    expect((await browser.connect(served.url).put(make())).digest).toEqual(digest);
+    await client.delete([digest]);
+    expect(await client.put(make(), { expect: digest })).toMatchObject({ existed: false });
+    await client.delete([digest]);
+    expect(await client.putMany([{ digest, open: make }])).toMatchObject({ uploadedCount: 1 });
+    expect(await text(client.get(digest))).toBe(content);
+    await client.delete([digest]);
+  });
+
+  it('is stored as a file', async () => {
+    // On a server of its own, since the file would keep the blob that the other tests delete.
+    const own = await serve(new MemoryStore());
+    const named = new FileClient({ addresses: [own.url] });
+    const [batched] = await named.uploadBatch([{ name, content: make() }]);
+    const stored = [
+      batched!.stored!,
+      await named.uploadStream(name, bytes.length, make()),
+      await named.uploadResumable(name, bytes.length, make),
+    ];
+    for (const file of stored) expect(await text(named.downloadAll(file))).toBe(content);
+    named.close();
+    await own.server.close();
+  });
+});
+
+it('stores text as files, records and blocks', async () => {
+  expect(String(await files.download((await files.upload('text', 'né')).file_id))).toBe('né');
+  const streams = await client.streams();
+  await streams.append('text', ['n', { bytes: 'é' }]);
+  expect(await streams.publish('text', ['é'])).toMatchObject({ size: 5 });
+  const blocks = await client.blocks();
+  await blocks.write(1, 'né');
+  await blocks.append(1, ['né']);
+  expect(await blocks.stat(1)).toMatchObject({ bytes: 6 });
+});
+
+it('takes digests as text', async () => {
+  const stored = (await client.put('named')).digest;
+  const [name, absent] = [formatHash(stored.hash), formatHash(digestBlob('absent').hash)];
+  for (const form of [name, name.slice('blake3:'.length), stored, stored.hash, { hash: name, size: 5 }]) {
+    expect(await text(client.get(form))).toBe('named');
+    expect(await client.digestOf(form)).toEqual(stored);
+    expect(await client.stat([form, absent])).toMatchObject([{ size: 5 }, undefined]);
+    expect(await client.missing([form, absent])).toEqual([absent]);
+    expect((await client.readBatch([absent, form])).map((each) => each?.length)).toEqual([undefined, 5]);
+    expect(await client.put('named', { expect: form })).toMatchObject({ existed: true });
+    expect(await client.putSmall([{ digest: form, bytes: 'named' }])).toEqual([true]);
+    expect(await client.checkDelete([form])).toEqual([true]);
+    expect((await buffer(client.slice(form))).length).toBeGreaterThan(5);
+  }
+  expect(await client.putMany([{ digest: untyped({ hash: name, size: 5 }), open: () => 'named' }])).toMatchObject({
+    presentCount: 1,
+  });
+  await expect(client.put('other', { expect: name })).rejects.toMatchObject({ code: 'digest_mismatch' });
+  const retention = await client.retention();
+  await retention.pin('kept', name);
+  expect((await retention.explain(name)).neededBy).toContain('kept');
+  await retention.unpin('kept', name);
+  expect(await client.delete([name])).toEqual([true]);
+
+  const { manifest } = await files.info((await files.upload('proven', 'content')).file_id);
+  expect(await text(client.getFile(manifest!))).toBe('content');
+  const tree = await uploadTree(client, { a: 'b' });
+  expect(await client.checkTree(tree)).toMatchObject({ complete: true });
+  expect(await (await client.namedTrees()).set('tree', tree)).toMatchObject({ version: 1 });
+});
+
+it('tells why a blob of putMany failed', async () => {
+  const summary = await client.putMany([{ digest: digestBlob('this'), open: () => 'that' }]);
+  expect(summary).toMatchObject({ failedCount: 1, firstError: { code: 'digest_mismatch' } });
+});
+
+it.each<[says: string, call: () => Promise<unknown>]>([
+  ['source must be', () => client.put(untyped(5))],
+  ['source must be', () => client.put(untyped({ a: 1 }))],
+  ['source must be', () => client.put(untyped(Promise.resolve(bytes)))],
+  ['a piece of source must be', () => client.put(untyped([1, 2, 3]))],
+  ['a piece of source must be', () => client.put(Readable.from([{ id: 1 }]), { expect: digestBlob('row') })],
+  ['source has half of a surrogate', () => client.put('\ud83d')],
+  ['a piece of source has half of a surrogate', () => client.put(['a\ud83d'])],
+  ['source decodes its bytes as latin1', () => client.put(decoded(bytes, 'latin1'))],
+  ['a piece of source has U+FFFD', () => client.put(decoded(Buffer.from('né!', 'latin1'), 'utf8'))],
+  ['expect must be', () => client.put(bytes, { expect: 'hello' })],
+  ['digest must be', () => client.bytes(untyped(undefined))],
+  ['digest.hash must be', () => client.bytes(JSON.parse(JSON.stringify(digest)))],
+  ['digest.size must be', () => client.bytes(untyped({ hash: digest.hash, size: '5' }))],
+  ['hashes must be an array', () => client.stat(untyped(digest.hash))],
+  ['hashes[1] must have 32 bytes', () => client.delete([digest, untyped(bytes)])],
+  ['items[0].open must be', () => client.putMany([untyped({ digest, bytes })])],
+  ['items[0].digest must be', () => client.putMany([{ digest: untyped(formatHash(digest.hash)), open: () => bytes }])],
+  ['blobs[0].bytes must be', () => client.putSmall([{ digest, bytes: untyped([1]) }])],
+  ['content must be', () => files.upload('wrong', untyped(Readable.from([bytes])))],
+  ['a piece of content must be', () => files.uploadStream('wrong', 1, untyped([1]))],
+  ['name must be', () => files.upload(untyped(bytes), 'wrong')],
+  ['files[0].content must be', () => files.uploadBatch([untyped({ name: 'wrong' })])],
+  ['a piece of files[0].content must be', () => files.uploadBatch([{ name: 'wrong', content: untyped([1]) }])],
+  ['fileId must be', () => files.download(untyped({ file_id: 'f_0' }))],
+  ['records[0] must be', async () => (await client.streams()).append('wrong', [untyped({ data: bytes })])],
+  ['a record must be', async () => (await client.streams()).publish('wrong', [untyped(5)])],
+  ['key must be', async () => (await client.streams()).append(untyped({}), [bytes])],
+  ['a block must be', async () => (await client.blocks()).append(2, [untyped(5)])],
+  ['blocks must be', async () => (await client.blocks()).append(2, untyped(bytes))],
+])('refuses with "%s"', async (says, call) => {
+  await expect(call()).rejects.toMatchObject({ code: 'invalid_argument', message: expect.stringContaining(says) });
+  expect(await files.find('wrong')).toBeUndefined();
+});
+
+it('does not store what is no Blob as an empty file of a page', async () => {
+  const clients = { blobs: browser.connect(served.url), files: new browser.FileClient({ addresses: [served.url] }) };
+  const errors: unknown[] = [];
+  await browser.storeFiles(clients, [{ name: 'wrong', content: untyped('text') }], {
+    onFile: (_, error) => errors.push(error?.code),
+  });
+  expect([errors, await files.find('wrong')]).toEqual([['invalid_argument'], undefined]);
+});

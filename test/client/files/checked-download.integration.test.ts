@@ -1,0 +1,162 @@
+// Whole files through a proxy that changes them. sdk/cases.json has the cases that all three languages share.
+
+import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { createServer, type IncomingHttpHeaders, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
+import { MemoryStore } from '../../../src/cas/memory-store.js';
+import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { FileClient as BrowserFileClient } from '../../../src/client/browser.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { parseChunking } from '../../../src/server/parse-settings.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { withDirectory } from '../../support/local-store.js';
+import { seededRandom } from '../../support/random.js';
+import { type Served, serve } from '../../support/served.js';
+
+/** In chunks of 1 KiB: a manifest that travels in a header, and one with two leaves. */
+const contents = { short: Buffer.from(seededRandom(1).bytes(3000)), long: Buffer.from(seededRandom(2).bytes(600_000)) };
+const ids = { short: '', long: '' };
+
+type Change = (path: string, body: Buffer, headers: IncomingHttpHeaders) => Buffer;
+let change: Change;
+let paths: string[];
+let served: Served;
+let url: string;
+let node: FileClient;
+
+const proxy = createServer((incoming, outgoing) => {
+  const { method, headers, url: path = '' } = incoming;
+  paths.push(path);
+  const onwards = request(served.url + path, { method, headers }, async (response) => {
+    const { 'transfer-encoding': _, ...passed } = response.headers;
+    const body = change(path, await buffer(response), passed);
+    outgoing.writeHead(response.statusCode!, { ...passed, 'content-length': body.length }).end(body);
+  });
+  incoming.pipe(onwards);
+});
+
+beforeAll(async () => {
+  served = await serve(new MemoryStore(), { chunking: parseChunking('fixed:1KiB') });
+  const direct = new FileClient({ addresses: [served.url] });
+  for (const name of ['short', 'long'] as const) ids[name] = (await direct.upload(name, contents[name])).file_id;
+  direct.close();
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+  node = new FileClient({ addresses: [url], maxConnections: 1 });
+});
+beforeEach(() => {
+  change = (_, body) => body;
+  paths = [];
+});
+afterAll(async () => {
+  node.close();
+  proxy.close();
+  proxy.closeAllConnections();
+  await served.server.close();
+});
+
+const isDownload = (path: string) => /^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(path);
+
+/** Changes the first byte of the long file's last but one chunk. */
+const flippedAt = 584 * 1024;
+const flipBit: Change = (_, body) => {
+  const at = body.indexOf(contents.long.subarray(flippedAt, flippedAt + 16));
+  if (at >= 0) body[at]! ^= 1;
+  return body;
+};
+const loginPage: Change = (path, body, headers) => {
+  if (!isDownload(path)) return body;
+  Object.assign(headers, { 'content-type': 'text/html', etag: '"login"' });
+  return Buffer.from('<html>Please sign in</html>');
+};
+/** The manifest of another content is as wrong as that content. */
+const flipNode: Change = (path, body) => {
+  if (path.startsWith('/blobs/')) body[60]! ^= 1;
+  return body;
+};
+
+describe.each<{ name: string; read(id: string): AsyncIterable<Uint8Array> }>([
+  {
+    name: 'downloadStream',
+    async *read(id) {
+      yield* await node.downloadStream(id);
+    },
+  },
+  {
+    name: 'downloadAll',
+    async *read(id) {
+      yield* node.downloadAll(await node.info(id));
+    },
+  },
+  {
+    name: 'downloadBatch',
+    async *read(id) {
+      for await (const { content } of node.downloadBatch([id])) yield* content!;
+    },
+  },
+  { name: 'downloadStream in browsers', read: (id) => new BrowserFileClient({ addresses: [url] }).downloadStream(id) },
+])('$name', ({ read }) => {
+  it.each<{ name: string; change: Change }>([
+    { name: 'as it is', change: (_, body) => body },
+    {
+      name: 'without entity tags',
+      change(_, body, headers) {
+        delete headers.etag;
+        return body;
+      },
+    },
+    {
+      name: 'from a server of 0.1.0, which names the manifest only in the entity tag of a single download',
+      change(_, body, headers) {
+        delete headers['cairn-manifest'];
+        const text = body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n|,"manifest":"[^"]*"/gm, '');
+        return Buffer.from(text, 'latin1');
+      },
+    },
+  ])('brings a right file $name', async (given) => {
+    change = given.change;
+    for (const name of ['short', 'long'] as const) expect(await buffer(read(ids[name]))).toEqual(contents[name]);
+  });
+
+  it('fails before it hands out a changed byte', async () => {
+    change = flipBit;
+    let length = 0;
+    const reading = async () => {
+      for await (const piece of read(ids.long)) length += piece.length;
+    };
+    expect(await reading().catch(errorCode)).toBe('corrupt');
+    expect(length).toBeLessThanOrEqual(flippedAt);
+  });
+
+  it.each([
+    { name: 'a login page', change: loginPage },
+    { name: 'a changed manifest', change: flipNode },
+  ])('refuses $name', async (given) => {
+    change = given.change;
+    expect(await buffer(read(ids.long)).catch(errorCode)).toBe('corrupt');
+  });
+});
+
+it('costs no further request for a short file, and one for each node of a long one', async () => {
+  await node.download(ids.short);
+  for await (const { content } of node.downloadBatch([ids.short, ids.short])) await buffer(content!);
+  expect(paths).toHaveLength(2);
+  await node.download(ids.long);
+  expect(paths).toHaveLength(2 + 1 + 3);
+});
+
+it.each([
+  { name: 'a changed bit', change: flipBit },
+  { name: 'a login page', change: loginPage },
+])('ends `cairn file get` with 5 for $name, and leaves the old file', (given) =>
+  withDirectory(async (cwd) => {
+    change = given.change;
+    await writeFile(join(cwd, 'copy'), 'old');
+    expect((await runCairn(['file', 'get', 'long', '-o', 'copy'], { server: url, cwd })).code).toBe(exitCodes.corrupt);
+    expect([await readdir(cwd), await readFile(join(cwd, 'copy'), 'utf8')]).toEqual([['copy'], 'old']);
+  }),
+);
