@@ -11,9 +11,13 @@ import {
 } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+import { MemoryStore } from '../../src/cas/memory-store.js';
+import { parseChunking } from '../../src/server/parse-settings.js';
 import { basic } from '../support/accounts.js';
 import type { CertificateFile } from '../support/certificates.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';
+import { serve } from '../support/served.js';
 import { silentAddress } from '../support/silent-address.js';
 
 export interface FaultyServer {
@@ -35,6 +39,47 @@ function passOn(
   });
   onwards.on('error', () => answer.destroy());
   asked.pipe(onwards);
+}
+
+/** Passes the request on, and lets `change` edit the whole response. */
+function passChanged(
+  asked: IncomingMessage,
+  answer: ServerResponse,
+  target: string,
+  change: (body: Buffer, headers: IncomingHttpHeaders) => Buffer | Promise<Buffer>,
+): void {
+  const onwards = request(target + asked.url, { method: asked.method, headers: asked.headers }, async (answered) => {
+    const { 'transfer-encoding': _, ...headers } = answered.headers;
+    const body = await change(await buffer(answered), headers);
+    answer.writeHead(answered.statusCode!, { ...headers, 'content-length': body.length }).end(body);
+  });
+  onwards.on('error', () => answer.destroy());
+  asked.pipe(onwards);
+}
+
+/** Changes one bit in the first and in the last word "fragile", which in a batch belong to two files. */
+function flipBit(body: Buffer): Buffer {
+  for (const at of new Set([body.indexOf('fragile'), body.lastIndexOf('fragile')])) if (at >= 0) body[at]! ^= 1;
+  return body;
+}
+
+/** As servers before 0.3.0, which send no manifest along, and no entity tag in the parts of a batch. */
+function asOldServer(body: Buffer, headers: IncomingHttpHeaders): Buffer {
+  delete headers['cairn-manifest'];
+  return Buffer.from(body.toString('latin1').replace(/^(ETag|Cairn-Manifest): .*\r\n/gm, ''), 'latin1');
+}
+
+function withoutTags(body: Buffer, headers: IncomingHttpHeaders): Buffer {
+  delete headers.etag;
+  return body;
+}
+
+function changing(change: Parameters<typeof passChanged>[3]): () => Answer {
+  return () => (asked, answer, target) => passChanged(asked, answer, target, change);
+}
+
+function isDownload({ url }: IncomingMessage): boolean {
+  return /^\/api\/v1\/files\/(f_\w+|batch\/download)(\?|$)/.test(url!);
 }
 
 function refuse(answer: ServerResponse, status: number, text: string): void {
@@ -80,6 +125,35 @@ const answers: Readonly<Record<string, () => Answer>> = {
     const error = '{"code":2001,"error":"NO_AVAILABLE_NODE","message":"the node is in maintenance"}';
     asked.resume().on('end', () => refuse(answer, 503, error));
   },
+  'flips a bit': changing(flipBit),
+  'is of version 0.2.0, and flips a bit': changing((body, headers) => flipBit(asOldServer(body, headers))),
+  'drops entity tags, and flips a bit': changing((body, headers) => flipBit(withoutTags(body, headers))),
+  'shortens downloads': () => (asked, answer, target) =>
+    passChanged(asked, answer, target, (body) => (isDownload(asked) ? body.subarray(0, 0) : body)),
+  'lengthens downloads': () => (asked, answer, target) =>
+    passChanged(asked, answer, target, (body) => (isDownload(asked) ? Buffer.concat([body, Buffer.from('!')]) : body)),
+  'damages manifests': () => (asked, answer, target) =>
+    passChanged(asked, answer, target, (body, headers) =>
+      asked.url!.startsWith('/blobs/') ? body.subarray(0, -1) : asOldServer(body, headers),
+    ),
+  'stores a new version of "busy" during downloads': () => (asked, answer, target) =>
+    passChanged(asked, answer, target, async (body, headers) => {
+      const form = new FormData();
+      form.set('file', new Blob(['newer']), 'busy');
+      if (isDownload(asked)) await (await fetch(`${target}/api/v1/files`, { method: 'POST', body: form })).text();
+      return asOldServer(body, headers);
+    }),
+  'flips a bit after a cut': () => (asked, answer, target) => {
+    if (!isDownload(asked) || asked.headers.range !== undefined) return passChanged(asked, answer, target, flipBit);
+    request(target + asked.url, { headers: asked.headers }, async (answered) => {
+      const body = await buffer(answered);
+      answer.writeHead(200, answered.headers).write(body.subarray(0, body.length / 2), () => answer.destroy());
+    }).end();
+  },
+  'shows a login page for downloads': () => (asked, answer, target) => {
+    if (!isDownload(asked)) return passOn(asked, answer, target);
+    answer.writeHead(200, { 'content-type': 'text/html' }).end('<html>Please sign in</html>');
+  },
   'is something else': () => (_asked, answer) => refuse(answer, 404, '<html>'),
 };
 
@@ -91,6 +165,12 @@ export async function startFaultyServer(
 ): Promise<FaultyServer> {
   if (kind === 'right') return { address: target, close: () => {} };
   if (kind === 'gone') return { address: silentAddress, close: () => {} };
+  if (kind.startsWith('has chunks of ')) {
+    const { url, server } = await serve(new MemoryStore(), {
+      chunking: parseChunking(`fixed:${kind.split(' ').at(-1)}`),
+    });
+    return { address: url, close: () => void server.close() };
+  }
   if (kind.startsWith('cuts')) {
     const proxy = await startCuttingProxy(target);
     proxy[kind === 'cuts uploads' ? 'cutAfterBytesToServer' : 'cutAfterBytes'] = 300_000;

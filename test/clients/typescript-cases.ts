@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { buffer } from 'node:stream/consumers';
 import { toLumeoError } from '../../src/api/error-map.js';
 import { failedToConnect } from '../../src/base/failed-to-connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
@@ -37,6 +38,7 @@ export interface Case {
   readonly options?: {
     readonly compression?: boolean;
     readonly cache?: boolean;
+    readonly maxConnections?: number;
     readonly username?: string;
     readonly password?: string;
     /** Path of the authority to trust. */
@@ -60,6 +62,7 @@ export async function runCase({ addresses, options, steps }: Case): Promise<unkn
     addresses,
     retryIntervalMilliseconds: 200,
     compression: options?.compression,
+    maxConnections: options?.maxConnections,
     enableCache: options?.cache,
     user: options?.username,
     password: options?.password,
@@ -179,9 +182,7 @@ class Run {
   async #downloadBatch(files: readonly string[]): Promise<unknown> {
     const seen: unknown[] = [];
     for await (const { content, error } of this.#client.downloadBatch(files.map((file) => this.#idOf(file)))) {
-      const pieces: Uint8Array[] = [];
-      for await (const piece of content ?? []) pieces.push(piece);
-      seen.push(error === undefined ? shown(Buffer.concat(pieces)) : codeOf(error));
+      seen.push(error === undefined ? await buffer(content).then(shown, codeOf) : codeOf(error));
     }
     return seen;
   }

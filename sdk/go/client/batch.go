@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/textproto"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 	"unicode"
@@ -37,7 +38,7 @@ type BatchDownloaded struct {
 	// FileName is the name to save it under: what its name has after the last slash.
 	FileName string
 	FileSize int64
-	// Content must be read before the next file is asked for.
+	// Content must be read before the next file is asked for. Reading fails with ErrStorage if it differs from its checksums.
 	Content io.Reader
 }
 
@@ -128,16 +129,27 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 			return
 		}
 		asked := call{method: http.MethodPost, path: pathOf(nil, "files", "batch", "download")}
-		response, err := c.calls.do(ctx, asked.withJSON(map[string]any{"file_ids": fileIDs}))
+		asked = asked.withJSON(map[string]any{"file_ids": fileIDs})
+		asked.header.Set(wantManifestHeader, "1")
+		response, err := c.calls.do(ctx, asked)
 		if err != nil {
 			yield(BatchDownloaded{}, err)
 			return
 		}
 		defer response.Body.Close()
 		_, parameters, _ := mime.ParseMediaType(response.Header.Get("Content-Type"))
+		if parameters["boundary"] == "" {
+			yield(BatchDownloaded{}, foreignContent(response.Header.Get("Content-Type")))
+			return
+		}
 		parts := multipart.NewReader(response.Body, parameters["boundary"])
-		for _, fileID := range fileIDs {
-			file, isLast, err := nextFile(parts, fileID)
+		for i, fileID := range fileIDs {
+			file, isLast, err := c.nextFile(ctx, parts, fileID)
+			if err == errUncheckable {
+				_ = response.Body.Close()
+				c.downloadEach(ctx, fileIDs[i:], yield)
+				return
+			}
 			if !yield(file, err) || isLast {
 				return
 			}
@@ -149,14 +161,47 @@ func (c *Client) DownloadBatch(ctx context.Context, fileIDs []string) iter.Seq2[
 	}
 }
 
-func nextFile(parts *multipart.Reader, fileID string) (file BatchDownloaded, isLast bool, err error) {
+// errUncheckable stands for a part that names no manifest, as those of servers before 0.3.0.
+var errUncheckable = errors.New("the part cannot be checked")
+
+// downloadEach gives the files of a batch by requests of their own.
+func (c *Client) downloadEach(ctx context.Context, fileIDs []string, yield func(BatchDownloaded, error) bool) {
+	downloadOne := func(fileID string) (goesOn bool) {
+		file := BatchDownloaded{FileID: fileID}
+		var content io.ReadCloser
+		info, err := c.GetFileInfo(ctx, fileID)
+		if err == nil {
+			content, err = c.Open(ctx, fileID, DownloadOptions{Version: info.Version})
+		}
+		if err != nil {
+			isOwn := errors.Is(err, ErrFileNotFound) || errors.Is(err, ErrInvalidParameter) || errors.Is(err, ErrStorage)
+			return yield(file, err) && isOwn
+		}
+		defer content.Close()
+		file.FileName, file.FileSize, file.Content = path.Base(info.FileName), info.FileSize, content
+		return yield(file, nil)
+	}
+	for _, fileID := range fileIDs {
+		if !downloadOne(fileID) {
+			return
+		}
+	}
+}
+
+func (c *Client) nextFile(
+	ctx context.Context, parts *multipart.Reader, fileID string,
+) (file BatchDownloaded, isLast bool, err error) {
 	file.FileID = fileID
 	part, err := parts.NextPart()
 	if err != nil {
 		return file, true, brokenBatch(err)
 	}
 	if part.Header.Get("X-Code") == "0" {
-		file.FileName, file.Content = part.FileName(), part
+		named := manifestOf(http.Header(part.Header))
+		if named.root == "" {
+			return file, true, errUncheckable
+		}
+		file.FileName, file.Content = part.FileName(), c.checked(ctx, named, part)
 		file.FileSize, _ = strconv.ParseInt(part.Header.Get("Content-Length"), 10, 64)
 		return file, false, nil
 	}
@@ -189,6 +234,9 @@ func writeForm(form *multipart.Writer, heads []textproto.MIMEHeader, files []Nam
 }
 
 func headOf(file NamedContent) (textproto.MIMEHeader, error) {
+	if err := errors.Join(checkFileName(file.FileName), checkContent(file.Content)); err != nil {
+		return nil, err
+	}
 	if strings.ContainsAny(file.FileName, "\r\n") {
 		return nil, ErrInvalidParameter.saying("forms carry no names with line breaks: upload this file by itself")
 	}

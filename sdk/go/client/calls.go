@@ -23,6 +23,8 @@ type calls struct {
 	addresses     []string
 	authorization string
 	http          *http.Client
+	// secondHTTP has connections of its own, for calls with servesDownload.
+	secondHTTP *http.Client
 	// preferred is the index of the server that is asked first.
 	preferred atomic.Int64
 	hasMetOne atomic.Bool
@@ -45,7 +47,12 @@ func newCalls(config Config) (*calls, error) {
 		return nil, err
 	}
 	c.authorization = authorization
-	c.http = &http.Client{
+	c.http, c.secondHTTP = newHTTPClient(config), newHTTPClient(config)
+	return c, nil
+}
+
+func newHTTPClient(config Config) *http.Client {
+	return &http.Client{
 		Transport: &http.Transport{
 			Proxy:               http.ProxyFromEnvironment,
 			DialContext:         wideDialer(config.ConnectTimeout),
@@ -61,7 +68,6 @@ func newCalls(config Config) (*calls, error) {
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	return c, nil
 }
 
 // call is one request, which may be sent several times.
@@ -75,6 +81,8 @@ type call struct {
 	size int64
 	// isOnce forbids to repeat a call that a server may have seen.
 	isOnce bool
+	// servesDownload marks a call that a download waits for. Downloads may hold all connections of the first pool.
+	servesDownload bool
 }
 
 // do asks each server once, and then RetryCount times again. It returns an answer with a status below 300, or 304, whose
@@ -187,13 +195,17 @@ func (c *calls) attempt(ctx context.Context, address string, call call) (*http.R
 			watch.end()
 			return nil, err
 		}
-		sent = &sentBody{content: content, watch: watch}
+		sent = &sentBody{content: content, watch: watch, left: call.size}
 		request.Body, request.ContentLength = sent, call.size
 		if call.size == 0 {
 			request.Body = http.NoBody
 		}
 	}
-	response, err := c.http.Do(request)
+	pool := c.http
+	if call.servesDownload {
+		pool = c.secondHTTP
+	}
+	response, err := pool.Do(request)
 	if sent != nil {
 		// The transport may still be reading, while the next attempt wants the same content.
 		defer sent.Close()

@@ -20,7 +20,8 @@ type Config struct {
 	RetryCount int
 	// RetryInterval is the pause before such an attempt, which doubles up to ten seconds; a second by default.
 	RetryInterval time.Duration
-	// MaxConnections is the most connections to each server; 16 by default. Further calls wait.
+	// MaxConnections is the most connections to each server; 16 by default. Further calls wait. As many again may fetch
+	// manifests for downloads.
 	MaxConnections int
 	// EnableCache has the client remember what GetFileInfo said, and ask only whether it still holds.
 	EnableCache bool
@@ -74,5 +75,6 @@ func orDefault[T comparable](given, usual T) T {
 // Close gives up the connections that are kept for further calls.
 func (c *Client) Close() error {
 	c.calls.http.CloseIdleConnections()
+	c.calls.secondHTTP.CloseIdleConnections()
 	return nil
 }

@@ -47,7 +47,8 @@ func (c *Client) DownloadTo(
 }
 
 // Open begins to read a file, or a part of it. Where a connection breaks, the next one goes on; if the file has changed by
-// then, and options name no version, reading fails with ErrNetwork. The caller must close the reader.
+// then, and options name no version, reading fails with ErrNetwork. A whole file is checked against its checksums, and
+// reading fails with ErrStorage if it differs. The caller must close the reader.
 func (c *Client) Open(ctx context.Context, fileID string, options DownloadOptions) (io.ReadCloser, error) {
 	if options.Start < 0 || options.Length < 0 {
 		return nil, ErrInvalidParameter.saying("a part begins at 0 or later, and has no negative length")
@@ -59,7 +60,19 @@ func (c *Client) Open(ctx context.Context, fileID string, options DownloadOption
 	if err := d.open(); err != nil {
 		return nil, err
 	}
-	return d, nil
+	if options.Start > 0 || options.Length > 0 {
+		return d, nil
+	}
+	if d.manifest.root == "" {
+		_ = d.Close()
+		if err := d.openByInfo(); err != nil {
+			return nil, err
+		}
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{c.checked(ctx, d.manifest, d), d}, nil
 }
 
 // download reads the bytes of a file over as many connections as it takes. All answers must have one entity tag.
@@ -71,8 +84,10 @@ type download struct {
 	// at is the next byte, and end the first one that is not wanted, or -1.
 	at, end int64
 	tag     string
-	content io.Reader
-	answer  io.Closer
+	// manifest is the one that the first response named.
+	manifest manifest
+	content  io.Reader
+	answer   io.Closer
 	// begun is where the present connection began.
 	begun int64
 }
@@ -93,8 +108,35 @@ func (d *download) Read(buffer []byte) (int, error) {
 
 func (d *download) Close() error { return d.answer.Close() }
 
+// openByInfo begins again where a proxy has dropped the entity tag, so that the response did not say which version it is.
+func (d *download) openByInfo() error {
+	var info struct {
+		Version  int    `json:"version"`
+		Manifest string `json:"manifest"`
+	}
+	lookUp := call{method: http.MethodGet, path: pathOf(d.query(), "files", d.fileID, "info")}
+	if _, err := d.client.calls.data(d.ctx, lookUp, &info); err != nil {
+		return err
+	}
+	d.version, d.manifest = info.Version, manifestNamedBy(info.Manifest, "")
+	if d.manifest.root == "" {
+		return ErrStorage.saying("the download cannot be checked: does a proxy remove its ETag header?")
+	}
+	return d.open()
+}
+
+func (d *download) query() url.Values {
+	if d.version == 0 {
+		return nil
+	}
+	return url.Values{"version": {strconv.Itoa(d.version)}}
+}
+
 func (d *download) open() error {
 	header := http.Header{}
+	if d.at == 0 && d.end < 0 {
+		header.Set(wantManifestHeader, "1")
+	}
 	if d.at > 0 || d.end >= 0 {
 		last := ""
 		if d.end >= 0 {
@@ -108,15 +150,18 @@ func (d *download) open() error {
 	if d.tag != "" {
 		header.Set("If-Range", d.tag)
 	}
-	query := url.Values{}
-	if d.version != 0 {
-		query.Set("version", strconv.Itoa(d.version))
-	}
-	asked := call{method: http.MethodGet, path: pathOf(query, "files", d.fileID), header: header}
+	asked := call{method: http.MethodGet, path: pathOf(d.query(), "files", d.fileID), header: header}
 	response, err := d.client.calls.do(d.ctx, asked)
 	if err != nil {
 		return err
 	}
+	named := manifestOf(response.Header)
+	contentType := orDefault(response.Header.Get("Content-Type"), "application/octet-stream")
+	if named.root == "" && !strings.HasPrefix(contentType, "application/octet-stream") {
+		_ = response.Body.Close()
+		return foreignContent(contentType)
+	}
+	d.manifest = orDefault(d.manifest, named)
 	// A weak tag means the same content, compressed on the way.
 	tag := strings.TrimPrefix(response.Header.Get("ETag"), "W/")
 	if d.tag != "" && tag != d.tag {

@@ -68,17 +68,24 @@ type sentBody struct {
 
 	mutex    sync.Mutex
 	isClosed bool
-	err      error
+	// left counts the bytes that were not read yet, and is negative for a stream.
+	left int64
+	err  error
 }
 
 func (b *sentBody) Read(buffer []byte) (int, error) {
 	b.mutex.Lock()
 	defer b.mutex.Unlock()
+	// The transport reads once more after the last byte, perhaps after the response has begun. An error would end that.
+	if b.isClosed && b.left == 0 {
+		return 0, io.EOF
+	}
 	if b.isClosed {
 		return 0, io.ErrClosedPipe
 	}
 	b.watch.timer.Stop()
 	count, err := b.content.Read(buffer)
+	b.left -= int64(count)
 	b.watch.sent()
 	if err != nil && err != io.EOF {
 		b.err = err

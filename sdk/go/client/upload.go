@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sort"
+	"unicode/utf8"
 )
 
 // UploadOptions describe what UploadFrom stores.
@@ -28,6 +29,9 @@ func (c *Client) Upload(ctx context.Context, fileName string, content []byte) (s
 func (c *Client) UploadFrom(
 	ctx context.Context, fileName string, content io.Reader, options UploadOptions,
 ) (string, error) {
+	if err := checkContent(content); err != nil {
+		return "", err
+	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek {
 		// Pipes have the method, and fail.
 		if whole, err := restOf(file); err == nil {
@@ -45,6 +49,21 @@ func (c *Client) UploadFrom(
 		return "", err
 	}
 	return session.Complete()
+}
+
+// checkFileName refuses invalid UTF-8, which JSON would replace, so that the file would get another name.
+func checkFileName(fileName string) error {
+	if utf8.ValidString(fileName) {
+		return nil
+	}
+	return ErrInvalidParameter.saying("fileName is not valid UTF-8: %q", fileName)
+}
+
+func checkContent(content io.Reader) error {
+	if content != nil {
+		return nil
+	}
+	return ErrInvalidParameter.saying("content is nil")
 }
 
 func (o UploadOptions) session(fileName string, size int64) UploadSessionOptions {

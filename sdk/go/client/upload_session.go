@@ -58,6 +58,9 @@ const (
 
 // CreateUploadSession begins an upload in chunks.
 func (c *Client) CreateUploadSession(ctx context.Context, options UploadSessionOptions) (*UploadSession, error) {
+	if err := checkFileName(options.FileName); err != nil {
+		return nil, err
+	}
 	sender := newSender()
 	asked := map[string]any{"file_name": options.FileName, "file_size": options.FileSize, "sender": sender}
 	if options.ChunkSize != 0 {
@@ -127,6 +130,9 @@ func (s *UploadSession) UploadChunk(chunk []byte) error {
 // UploadRest sends all that is missing. The content must stand at the first byte that the server does not have. What can
 // seek is sent at once; of other streams, a few megabytes at a time are kept in memory.
 func (s *UploadSession) UploadRest(content io.Reader) error {
+	if err := checkContent(content); err != nil {
+		return err
+	}
 	if file, canSeek := content.(io.ReadSeeker); canSeek && !s.compression {
 		if rest, err := restOf(file); err == nil {
 			return s.send(rest, s.UploadedSize)

@@ -142,6 +142,7 @@ def run(case):
         retry_interval=0.2,
         compression=options.get("compression", False),
         enable_cache=options.get("cache", False),
+        max_connections=options.get("maxConnections", 16),
         username=options.get("username"),
         password=options.get("password"),
         ca=options.get("ca"),

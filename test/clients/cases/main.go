@@ -58,6 +58,7 @@ type testCase struct {
 	Options   struct {
 		Compression, Cache     bool
 		Username, Password, CA string
+		MaxConnections         int
 	}
 	Steps []step
 }
@@ -210,13 +211,19 @@ func (r *run) downloadBatch(ctx context.Context, s step) (any, error) {
 	}
 	seen := []any{}
 	for file, err := range r.client.DownloadBatch(ctx, ids) {
+		// An error without a file is that of the whole batch.
+		if file.FileID == "" {
+			return nil, err
+		}
+		var bytes []byte
+		if err == nil {
+			bytes, err = io.ReadAll(file.Content)
+		}
 		if err != nil {
 			seen = append(seen, codeOf(err))
-			continue
+		} else {
+			seen = append(seen, shown(bytes))
 		}
-		bytes, err := io.ReadAll(file.Content)
-		must(err)
-		seen = append(seen, shown(bytes))
 	}
 	return seen, nil
 }
@@ -256,13 +263,14 @@ func main() {
 	all := [][]any{}
 	for _, each := range cases {
 		made, err := client.NewClient(client.Config{
-			MasterAddr:    each.Addresses,
-			RetryInterval: 200 * time.Millisecond,
-			Compression:   each.Options.Compression,
-			EnableCache:   each.Options.Cache,
-			Username:      each.Options.Username,
-			Password:      each.Options.Password,
-			TLS:           trusting(each.Options.CA),
+			MasterAddr:     each.Addresses,
+			RetryInterval:  200 * time.Millisecond,
+			Compression:    each.Options.Compression,
+			EnableCache:    each.Options.Cache,
+			MaxConnections: each.Options.MaxConnections,
+			Username:       each.Options.Username,
+			Password:       each.Options.Password,
+			TLS:            trusting(each.Options.CA),
 		})
 		must(err)
 		r := run{made, map[string]string{}, map[string]*client.UploadSession{}}

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncGenerator, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, cast
 
+from .arguments import check_text
 from .batch import DownloadedFile, download_batch, upload_batch
 from .calls import Calls, data_of, is_conflict, path_of
 from .config import ClientConfig
-from .content import Content, WholePart, whole_part
+from .content import Content, WholePart, open_path, whole_part
 from .download import Asked, download
 from .errors import FileNotFound, LumeoFSError
 from .info_cache import InfoCache
 from .limits import RESUMED_UPLOADS_MAX, SESSIONS_PAGE
+from .per_process import PerProcess
 from .shapes import FileEntry, FileInfo, IfExists
 from .upload_session import AsyncUploadSession, new_sender
 from .wire import WaitingWire, Wire
@@ -26,13 +29,13 @@ class AsyncClient:
     """
     Takes the addresses of the servers, or a `ClientConfig`. All calls raise a `LumeoFSError` when they fail.
 
-    Tasks may share one client.
+    Tasks may share one client. A forked process may use it, too, with an event loop of its own.
     """
 
     def __init__(self, master_addrs: Sequence[str] | ClientConfig) -> None:
         config = master_addrs if isinstance(master_addrs, ClientConfig) else ClientConfig(master_addrs)
         self._compression = config.compression
-        self._cache = InfoCache(config.cache_size) if config.enable_cache else None
+        self._cache = PerProcess(lambda: InfoCache(config.cache_size)) if config.enable_cache else None
         self._calls = Calls(config, self._wire(config))
 
     def _wire(self, config: ClientConfig) -> Wire:
@@ -41,7 +44,7 @@ class AsyncClient:
     async def upload(
         self,
         file_name: str,
-        content: Content,
+        content: Content | os.PathLike[str],
         *,
         size: int | None = None,
         content_type: str | None = None,
@@ -49,11 +52,17 @@ class AsyncClient:
         resume: bool = False,
     ) -> str:
         """
-        Stores bytes, an open file from where it stands, or a stream of bytes, and returns the file's id.
+        Stores bytes, the file at a `Path`, an open file from where it stands, or a stream of bytes, and returns the file's id.
 
         A name that exists gets a new version, or with `if_exists="fail"` an error. With `resume` an upload of the same
         content that was broken off is gone on with. A stream without a `size` cannot outlive its connection.
         """
+        check_text(file_name, "file_name")
+        if isinstance(content, os.PathLike):
+            with open_path(content) as file:
+                return await self.upload(
+                    file_name, file, size=size, content_type=content_type, if_exists=if_exists, resume=resume
+                )
         whole = whole_part(content, self._calls.wire)
         if whole is not None and resume:
             return await self._upload_resumable(file_name, whole, content_type, if_exists)
@@ -111,11 +120,12 @@ class AsyncClient:
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> AsyncGenerator[bytes, None]:
-        """The bytes as they come. Where a connection breaks, the next one goes on."""
+        """The bytes as they come; resumes where a connection breaks. A whole file is checked against its checksums."""
         return download(self._calls, Asked(file_id, version, start, length, self._compression))
 
     async def get_file_info(self, file_id: str, *, version: int | None = None) -> FileInfo:
-        known = self._cache.get(file_id) if self._cache is not None and version is None else None
+        cache = self._cache.get() if self._cache is not None and version is None else None
+        known = None if cache is None else cache.get(file_id)
         headers = {} if known is None else {"if-none-match": known[0]}
         answer = await self._calls.call("GET", path_of("files", file_id, "info", version=version), headers=headers)
         if answer.status == 304 and known is not None:
@@ -123,8 +133,8 @@ class AsyncClient:
             return known[1].copy()
         info: FileInfo = await data_of(answer)
         tag = answer.headers.get("etag")
-        if self._cache is not None and version is None and tag is not None:
-            self._cache.put(file_id, tag, info.copy())
+        if cache is not None and tag is not None:
+            cache.put(file_id, tag, info.copy())
         return info
 
     async def list_files(self, prefix: str = "", page: int = 1, page_size: int = 20) -> list[FileEntry]:
@@ -158,7 +168,7 @@ class AsyncClient:
         """An upload in chunks, which outlives this process. `chunk_size` bounds one request."""
         sender = new_sender()
         asked = {
-            "file_name": file_name,
+            "file_name": check_text(file_name, "file_name"),
             "file_size": file_size,
             "chunk_size": chunk_size,
             "content_type": content_type,
@@ -176,7 +186,7 @@ class AsyncClient:
         return [AsyncUploadSession(self._calls, state, new_sender(), self._compression) for state in found["uploads"]]
 
     async def upload_batch(
-        self, files: Sequence[tuple[str, Content]], *, if_exists: IfExists = "version"
+        self, files: Sequence[tuple[str, Content | os.PathLike[str]]], *, if_exists: IfExists = "version"
     ) -> list[str | LumeoFSError]:
         """Stores up to a thousand files with one request, and returns the id or the error of each."""
         return await upload_batch(self._calls, files, if_exists)

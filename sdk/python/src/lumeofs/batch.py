@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import json
+import os
+import posixpath
 import re
 import uuid
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
+from email.message import Message
 from email.parser import BytesHeaderParser
 from urllib.parse import quote
 
+from .arguments import check_text, wrong_argument
 from .calls import Calls, body_of, error_of, path_of
-from .content import Content, pieces_of
-from .errors import InternalError, InvalidParameter, LumeoFSError, NetworkError
-from .limits import BATCH_FILES_MAX, BATCH_HEAD_BYTES_MAX
+from .content import Content, check_content, pieces_of
+from .download import Asked, download
+from .errors import FileNotFound, InternalError, InvalidParameter, LumeoFSError, NetworkError, StorageError
+from .limits import BATCH_FILES_MAX, BATCH_HEAD_BYTES_MAX, PIECE_BYTES
+from .manifest import WANTS_MANIFEST, checked, foreign_content, manifest_named_by
 from .wire import Answer, Body
 
 
@@ -28,11 +34,19 @@ class DownloadedFile:
     error: LumeoFSError | None = None
 
 
-async def upload_batch(calls: Calls, files: Sequence[tuple[str, Content]], if_exists: str) -> list[str | LumeoFSError]:
+async def upload_batch(
+    calls: Calls, files: Sequence[tuple[str, Content | os.PathLike[str]]], if_exists: str
+) -> list[str | LumeoFSError]:
     """What became of each file: its id, or its error."""
     _check_count(len(files))
     if not files:
         return []
+    for name, content in files:
+        check_text(name, "file_name")
+        if not isinstance(content, os.PathLike):
+            check_content(content)
+        elif not os.access(content, os.R_OK):
+            raise wrong_argument("content", f"cannot be read: {os.fspath(content)!r}")
     boundary = uuid.uuid4().hex
     heads = [_head(boundary, name) for name, _ in files]
 
@@ -60,23 +74,64 @@ async def upload_batch(calls: Calls, files: Sequence[tuple[str, Content]], if_ex
 
 
 async def download_batch(calls: Calls, file_ids: Sequence[str]) -> AsyncGenerator[DownloadedFile, None]:
-    """The files in the order asked for. Raises `NetworkError` if the answer breaks off."""
+    """The files in the order asked for, each checked. Raises `NetworkError` if the answer breaks off."""
+    if isinstance(file_ids, str):
+        raise wrong_argument("file_ids", "must be a list, not str")
     _check_count(len(file_ids))
     if not file_ids:
         return
-    body = body_of(json.dumps({"file_ids": list(file_ids)}).encode())
-    headers = {"content-type": "application/json"}
+    body = body_of(json.dumps({"file_ids": [check_text(each, "file_ids") for each in file_ids]}).encode())
+    headers = {"content-type": "application/json", **WANTS_MANIFEST}
     answer = await calls.call("POST", path_of("files", "batch", "download"), headers=headers, body=body)
+    uncheckable: Sequence[str] = []
     try:
-        boundary = re.search(r'boundary="?([^";\s]+)', answer.headers.get("content-type", ""))
+        content_type = answer.headers.get("content-type", "of no type")
+        boundary = re.search(r'boundary="?([^";\s]+)', content_type)
         if boundary is None:
-            raise InternalError("the answer to a batch has no parts", answer.status)
+            raise foreign_content(content_type)
         parts = _Parts(answer, f"--{boundary[1]}".encode())
-        for file_id in file_ids:
-            yield await parts.next(file_id)
-        await parts.end()
+        for index, file_id in enumerate(file_ids):
+            file = await _file_of(calls, file_id, *await parts.next())
+            if file is None:
+                uncheckable = file_ids[index:]
+                break
+            yield file
+        else:
+            await parts.end()
     finally:
         await answer.close()
+    for file_id in uncheckable:
+        yield await _download_alone(calls, file_id)
+
+
+async def _file_of(calls: Calls, file_id: str, head: Message, content: bytes) -> DownloadedFile | None:
+    """None for a part that cannot be checked: servers before 0.3.0 do not name its manifest."""
+    if head["x-code"] != "0":
+        error = json.loads(content)
+        return DownloadedFile(file_id, error=error_of(error["code"], error["message"], None, error.get("details")))
+    manifest = manifest_named_by(head["etag"], head["cairn-manifest"])
+    if manifest is None:
+        return None
+
+    async def pieces() -> AsyncGenerator[bytes, None]:
+        for at in range(0, len(content), PIECE_BYTES):
+            yield content[at : at + PIECE_BYTES]
+
+    try:
+        async for _ in checked(calls, manifest, pieces()):
+            pass
+    except StorageError as damage:
+        return DownloadedFile(file_id, error=damage)
+    return DownloadedFile(file_id, head.get_filename("") or "", content)
+
+
+async def _download_alone(calls: Calls, file_id: str) -> DownloadedFile:
+    try:
+        info = await calls.data("GET", path_of("files", file_id, "info"))
+        content = b"".join([piece async for piece in download(calls, Asked(file_id, info["version"]))])
+    except (FileNotFound, InvalidParameter, StorageError) as error:
+        return DownloadedFile(file_id, error=error)
+    return DownloadedFile(file_id, posixpath.basename(info["file_name"]), content)
 
 
 class _Parts:
@@ -87,7 +142,7 @@ class _Parts:
         self._delimiter = delimiter
         self._buffer = bytearray()
 
-    async def next(self, file_id: str) -> DownloadedFile:
+    async def next(self) -> tuple[Message, bytes]:
         await self._expect(self._delimiter + b"\r\n")
         while (end := self._buffer.find(b"\r\n\r\n")) < 0:
             if len(self._buffer) > BATCH_HEAD_BYTES_MAX:
@@ -96,10 +151,7 @@ class _Parts:
         head = BytesHeaderParser().parsebytes(await self._take(end + 4))
         content = await self._take(int(head["content-length"]))
         await self._expect(b"\r\n")
-        if head["x-code"] == "0":
-            return DownloadedFile(file_id, head.get_filename("") or "", content)
-        error = json.loads(content)
-        return DownloadedFile(file_id, error=error_of(error["code"], error["message"], None, error.get("details")))
+        return head, content
 
     async def end(self) -> None:
         """Nothing else shows that the answer was whole."""

@@ -15,6 +15,7 @@ from collections.abc import AsyncGenerator, Mapping
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from .arguments import check_text
 from .config import ClientConfig, addresses_of
 from .errors import (
     AuthenticationFailed,
@@ -49,6 +50,7 @@ class Calls:
         headers: Mapping[str, str] | None = None,
         body: Body | None = None,
         is_repeatable: bool = True,
+        serves_download: bool = False,
     ) -> Answer:
         """
         Asks each server once, and then `retry_count` times again. An answer with a status below 300, or 304, which the caller
@@ -61,7 +63,7 @@ class Calls:
         while True:
             at = self._first_but(asked)
             try:
-                request = Request(method, self._addresses[at] + path, headers or {}, body)
+                request = Request(method, self._addresses[at] + path, headers or {}, body, serves_download)
                 answer = await self._answered(request)
                 self._has_met_one = True
                 return answer
@@ -125,7 +127,7 @@ class Calls:
 def path_of(*segments: str, **query: object) -> str:
     """A path of the API. Parameters that are None are left out."""
     given = {name: value for name, value in query.items() if value is not None}
-    path = "/api/v1/" + "/".join(quote(segment, safe="") for segment in segments)
+    path = "/api/v1/" + "/".join(quote(check_text(segment, "file_id"), safe="") for segment in segments)
     return f"{path}?{urlencode(given)}" if given else path
 
 
@@ -138,7 +140,7 @@ def body_of(content: bytes) -> Body:
 
 async def data_of(answer: Answer) -> Any:
     """The `data` of an answer, which is closed. Raises `NetworkError` for an answer of another program."""
-    text = await _text(answer)
+    text = await text_of(answer)
     try:
         return json.loads(text).get("data")
     except (ValueError, AttributeError) as error:
@@ -185,7 +187,8 @@ def _is_about_tls(error: BaseException | None) -> bool:
     return False
 
 
-async def _text(answer: Answer) -> bytes:
+async def text_of(answer: Answer) -> bytes:
+    """All of a short body. Closes the response."""
     text = bytearray()
     try:
         async for piece in answer.pieces():
@@ -200,7 +203,7 @@ async def _text(answer: Answer) -> bytes:
 async def _refusal(answer: Answer) -> LumeoFSError:
     status = answer.status
     try:
-        body = json.loads(await _text(answer))
+        body = json.loads(await text_of(answer))
         return error_of(body["code"], str(body["message"]), status, body.get("details"))
     except (LumeoFSError, ValueError, KeyError, TypeError):
         return _foreign_errors.get(status, InternalError)(_foreign(status), status)

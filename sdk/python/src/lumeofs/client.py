@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Generator, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING
@@ -30,7 +31,7 @@ class Client:
     """
     Takes the addresses of the servers, or a `ClientConfig`. All calls raise a `LumeoFSError` when they fail.
 
-    Threads may share one client.
+    Threads may share one client, and forked processes may use it.
     """
 
     def __init__(self, master_addrs: Sequence[str] | ClientConfig) -> None:
@@ -39,7 +40,7 @@ class Client:
     def upload(
         self,
         file_name: str,
-        content: BlockingContent,
+        content: BlockingContent | os.PathLike[str],
         *,
         size: int | None = None,
         content_type: str | None = None,
@@ -47,7 +48,7 @@ class Client:
         resume: bool = False,
     ) -> str:
         """
-        Stores bytes, an open file from where it stands, or a stream of bytes, and returns the file's id.
+        Stores bytes, the file at a `Path`, an open file from where it stands, or a stream of bytes, and returns the file's id.
 
         A name that exists gets a new version, or with `if_exists="fail"` an error. With `resume` an upload of the same
         content that was broken off is gone on with. A stream without a `size` cannot outlive its connection.
@@ -64,7 +65,7 @@ class Client:
     def download_stream(
         self, file_id: str, *, version: int | None = None, start: int = 0, length: int | None = None
     ) -> Generator[bytes, None, None]:
-        """The bytes as they come. Where a connection breaks, the next one goes on."""
+        """The bytes as they come; resumes where a connection breaks. A whole file is checked against its checksums."""
         return iterate(self._client.download_stream(file_id, version=version, start=start, length=length))
 
     def get_file_info(self, file_id: str, *, version: int | None = None) -> FileInfo:
@@ -109,7 +110,7 @@ class Client:
         return [UploadSession(session) for session in run(self._client.list_upload_sessions(page, page_size))]
 
     def upload_batch(
-        self, files: Sequence[tuple[str, BlockingContent]], *, if_exists: IfExists = "version"
+        self, files: Sequence[tuple[str, BlockingContent | os.PathLike[str]]], *, if_exists: IfExists = "version"
     ) -> list[str | LumeoFSError]:
         """Stores up to a thousand files with one request, and returns the id or the error of each."""
         return run(self._client.upload_batch(files, if_exists=if_exists))

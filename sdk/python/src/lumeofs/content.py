@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import gzip
-from collections.abc import AsyncGenerator, AsyncIterable, Iterable
+import io
+import os
+from collections.abc import AsyncGenerator, AsyncIterable, Iterable, Mapping
 from typing import TYPE_CHECKING, BinaryIO, Protocol, Union
 
+from .arguments import check_bytes, wrong_argument
 from .errors import InvalidParameter
 from .limits import COMPRESS_BYTES_MIN, PART_BYTES, PIECE_BYTES
 from .wire import Body, Wire
@@ -27,7 +30,7 @@ class Part(Protocol):
 
 class BytesPart:
     def __init__(self, content: bytes | bytearray | memoryview) -> None:
-        self._bytes = memoryview(content).cast("B")
+        self._bytes = check_bytes(content, "content")
         self.size = len(self._bytes)
 
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
@@ -61,7 +64,7 @@ class FilePart:
     async def pieces(self, start: int, end: int) -> AsyncGenerator[bytes, None]:
         self._file.seek(self._begin + start)
         while start < end:
-            piece = await self._wire.read(self._file, min(PIECE_BYTES, end - start))
+            piece = _piece(await self._wire.read(self._file, min(PIECE_BYTES, end - start)))
             if not piece:
                 raise InvalidParameter(f"the file has become shorter while it was read: it ends at {start}")
             start += len(piece)
@@ -71,32 +74,51 @@ class FilePart:
 WholePart = Union[BytesPart, FilePart]
 
 
+def open_path(path: os.PathLike[str]) -> BinaryIO:
+    try:
+        return open(path, "rb")
+    except OSError as error:
+        raise wrong_argument("content", f"cannot be read: {error}") from error
+
+
+def check_content(content: object) -> None:
+    """Raises `InvalidParameter` unless it is bytes, a binary file or a stream. A stream's pieces are checked as they come."""
+    if isinstance(content, io.TextIOBase):
+        raise wrong_argument("content", "is a file opened as text: open it with 'rb'")
+    is_stream = isinstance(content, (Iterable, AsyncIterable)) and not isinstance(
+        content, (str, Mapping, set, frozenset)
+    )
+    if not _is_file(content) and not is_stream:
+        check_bytes(content, "content")
+
+
 def whole_part(content: Content, wire: Wire) -> WholePart | None:
     """The content as one part, or None for a stream, which can be read only once."""
-    if isinstance(content, str):
-        raise InvalidParameter("the content is text: encode it first")
-    if isinstance(content, (bytes, bytearray, memoryview)):
-        return BytesPart(content)
-    if _is_file(content) and content.seekable():
-        return FilePart(content, wire)
-    return None
+    check_content(content)
+    if _is_file(content):
+        return FilePart(content, wire) if _has_size(content) else None
+    return BytesPart(content) if _has_buffer(content) else None
 
 
-async def pieces_of(content: Content, wire: Wire) -> AsyncGenerator[bytes, None]:
+async def pieces_of(content: Content | os.PathLike[str], wire: Wire) -> AsyncGenerator[bytes, None]:
     """All of the content, once."""
-    if isinstance(content, (bytes, bytearray, memoryview)):
+    if isinstance(content, os.PathLike):
+        with open_path(content) as file:
+            async for piece in pieces_of(file, wire):
+                yield piece
+    elif _is_file(content):
+        while piece := _piece(await wire.read(content, PIECE_BYTES)):
+            yield piece
+    elif _has_buffer(content):
         whole = BytesPart(content)
         async for piece in whole.pieces(0, whole.size):
             yield piece
-    elif _is_file(content):
-        while piece := await wire.read(content, PIECE_BYTES):
-            yield piece
     elif isinstance(content, AsyncIterable):
         async for piece in content:
-            yield piece
+            yield _piece(piece)
     else:
         for piece in content:
-            yield piece
+            yield _piece(piece)
 
 
 async def gathered(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[BytesPart, None]:
@@ -121,3 +143,29 @@ def body_of_part(part: Part, start: int, end: int) -> Body:
 
 def _is_file(content: object) -> TypeIs[BinaryIO]:
     return hasattr(content, "read")
+
+
+def _has_size(file: BinaryIO) -> bool:
+    """Whether seeking tells the size. Pipes cannot seek, and devices and the files of /proc fail or claim to be empty."""
+    try:
+        begin = file.tell() if file.seekable() else None
+        if begin is None:
+            return False
+        is_empty = file.seek(0, 2) <= begin
+        has_more = is_empty and len(file.read(1)) > 0
+        file.seek(begin)
+    except (AttributeError, OSError):
+        return False
+    return not has_more
+
+
+def _has_buffer(content: object) -> TypeIs[bytes | bytearray | memoryview]:
+    try:
+        memoryview(content)  # type: ignore[arg-type]
+    except (TypeError, ValueError):
+        return False
+    return True
+
+
+def _piece(piece: object) -> bytes:
+    return piece if isinstance(piece, bytes) else bytes(check_bytes(piece, "a piece of content"))

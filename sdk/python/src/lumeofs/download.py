@@ -2,17 +2,18 @@
 The bytes of a file, over as many connections as it takes: where one breaks, the next begins.
 
 Caches and proxies may answer a question for a part with the whole file, or with what they have. So only what an answer
-says about itself counts.
+says about itself counts. A whole file is checked against its manifest.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import AsyncGenerator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from .calls import Calls, has_lost_server, path_of
 from .errors import InvalidParameter, LumeoFSError, NetworkError, StorageError
+from .manifest import WANTS_MANIFEST, checked, foreign_content, manifest_named_by
 from .wire import Answer
 
 
@@ -29,16 +30,51 @@ class Asked:
     def end(self) -> int | None:
         return None if self.length is None else self.start + self.length
 
+    @property
+    def is_whole(self) -> bool:
+        return self.start == 0 and self.length is None
+
 
 async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
-    """Raises `NetworkError` if the file changes while it is read, and `StorageError` for bytes that were not asked for."""
+    """Raises `NetworkError` if the file changes while it is read, and `StorageError` for wrong bytes."""
     if asked.start < 0 or (asked.length or 0) < 0:
         raise InvalidParameter("a part begins at 0 or later, and has no negative length")
+    pieces = _whole(calls, asked) if asked.is_whole else _resumed(calls, asked, None)
+    try:
+        async for piece in pieces:
+            yield piece
+    finally:
+        await pieces.aclose()
+
+
+async def _whole(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
+    first = await _open(calls, asked, 0, None)
+    manifest = manifest_named_by(first.headers.get("etag"), first.headers.get("cairn-manifest"))
+    if manifest is None:
+        # A proxy has dropped the entity tag, so the response does not say which version it is.
+        await first.close()
+        info = await calls.data("GET", path_of("files", asked.file_id, "info", version=asked.version))
+        manifest = manifest_named_by(info.get("manifest"))
+        if manifest is None:
+            raise StorageError("the download cannot be checked: does a proxy remove its ETag header?")
+        asked = replace(asked, version=info["version"])
+        first = await _open(calls, asked, 0, None)
+    pieces = _resumed(calls, asked, first)
+    try:
+        async for piece in checked(calls, manifest, pieces):
+            yield piece
+    finally:
+        await pieces.aclose()
+        await first.close()
+
+
+async def _resumed(calls: Calls, asked: Asked, first: Answer | None) -> AsyncGenerator[bytes, None]:
     at = asked.start
     tag: str | None = None
     while asked.end is None or at < asked.end:
         begun = at
-        answer = await _open(calls, asked, at, tag)
+        answer = first or await _open(calls, asked, at, tag)
+        first = None
         tag = tag or _tag_of(answer)
         try:
             async for piece in _wanted(answer, at, asked.end):
@@ -54,7 +90,7 @@ async def download(calls: Calls, asked: Asked) -> AsyncGenerator[bytes, None]:
 
 
 async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
-    headers = {}
+    headers = dict(WANTS_MANIFEST) if asked.is_whole and at == 0 else {}
     if at > 0 or asked.end is not None:
         headers["range"] = f"bytes={at}-{'' if asked.end is None else asked.end - 1}"
     elif asked.prefers_gzip:
@@ -63,6 +99,10 @@ async def _open(calls: Calls, asked: Asked, at: int, tag: str | None) -> Answer:
     if tag is not None:
         headers["if-range"] = tag
     answer = await calls.call("GET", path_of("files", asked.file_id, version=asked.version), headers=headers)
+    content_type = answer.headers.get("content-type", "application/octet-stream")
+    if not content_type.startswith("application/octet-stream") and manifest_named_by(_tag_of(answer)) is None:
+        await answer.close()
+        raise foreign_content(content_type)
     if tag is not None and _tag_of(answer) != tag:
         await answer.close()
         raise NetworkError("the file has changed while it was read", 409)

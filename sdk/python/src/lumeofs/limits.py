@@ -15,6 +15,11 @@ DIRECT_BYTES_MIN = 4 * MIB
 PART_BYTES = 8 * MIB
 """What is kept of a stream that cannot be read again, until a server has it."""
 
+HELD_BACK_BYTES_MAX = 4 * MIB
+"""Bytes of a downloaded chunk that wait for its check. Default chunks have at most 2 MiB."""
+
+MANIFEST_LEVEL_MAX = 4
+
 COMPRESS_BYTES_MIN = KIB
 """Shorter bodies are not worth compressing."""
 
@@ -25,7 +30,7 @@ PAUSE_SECONDS_MAX = 10.0
 """The longest pause before another attempt."""
 
 STANDSTILLS_MAX = 5
-"""Attempts in a row at an upload that bring no byte further."""
+"""Attempts in a row at a transfer that bring no byte further."""
 
 RESUMED_UPLOADS_MAX = 3
 """Attempts at an upload that another process is going on with, too."""

@@ -16,6 +16,7 @@ from .calls import Calls, body_of, has_lost_server, is_conflict, path_of
 from .content import BytesPart, Content, Part, body_of_part, gathered, pieces_of, whole_part
 from .errors import InvalidParameter, LumeoFSError, NetworkError
 from .limits import STANDSTILLS_MAX
+from .per_process import PerProcess
 
 
 class AsyncUploadSession:
@@ -24,7 +25,7 @@ class AsyncUploadSession:
     def __init__(self, calls: Calls, state: dict[str, Any], sender: str, compression: bool) -> None:
         self._calls = calls
         self._state = state
-        self._sender = sender
+        self._sender = PerProcess(new_sender, sender)
         self._compression = compression
 
     @property
@@ -148,14 +149,14 @@ class AsyncUploadSession:
             # An earlier release, which knows of no senders.
             return True
         sender = self._state["sender"]
-        return bool(sender == self._sender or (sender == before and self.uploaded_size <= at))
+        return bool(sender == self._sender.get() or (sender == before and self.uploaded_size <= at))
 
     async def _put(self, part: Part, start: int, end: int) -> dict[str, Any]:
         place = path_of(
             "uploads",
             self.upload_id,
             offset=self.uploaded_size,
-            sender=self._sender,
+            sender=self._sender.get(),
             after=self._state.get("sender"),
         )
         headers = {"content-type": "application/octet-stream"}

@@ -1,11 +1,13 @@
 """
 One HTTP request and its answer, over httpx: once for programs that block, and once for those that wait.
 
-Whatever httpx raises leaves here as an error of ours: `ConnectionRefused` if no server can have seen the request.
+Whatever httpx raises leaves here as an error of ours: `ConnectionRefused` if no server can have seen the request. Each
+process has connections of its own, so a client may be used after a fork.
 """
 
 from __future__ import annotations
 
+import os
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from time import sleep
@@ -17,8 +19,9 @@ import httpx
 
 from .blocking import iterate
 from .config import ClientConfig, authorization_of, tls_context_of
-from .errors import ConnectionRefused, LumeoFSError, NetworkError, Timeout
+from .errors import ConnectionRefused, InvalidParameter, LumeoFSError, NetworkError, Timeout
 from .limits import DIRECT_BYTES_MIN, PIECE_BYTES
+from .per_process import PerProcess
 
 
 @dataclass(frozen=True)
@@ -35,6 +38,8 @@ class Request:
     url: str
     headers: Mapping[str, str] = field(default_factory=dict)
     body: Body | None = None
+    serves_download: bool = False
+    """A download waits for this request. It uses a second pool of connections, since downloads may hold all of the first."""
 
 
 class Answer(Protocol):
@@ -104,9 +109,16 @@ def _direct_bytes(response: httpx.Response, received: int) -> int:
     return left if is_plain and "network_stream" in response.extensions and left >= DIRECT_BYTES_MIN else 0
 
 
+def _refuse_after_fork(pid: int) -> None:
+    """Two processes that read one response would each get some of its bytes."""
+    if os.getpid() != pid:
+        raise InvalidParameter("this download began before a fork, and belongs to the parent process")
+
+
 class _BlockingAnswer:
     def __init__(self, response: httpx.Response, timeout: float) -> None:
         self._response = response
+        self._pid = os.getpid()
         self._timeout = timeout
         self.status = response.status_code
         self.headers: Mapping[str, str] = response.headers
@@ -119,6 +131,7 @@ class _BlockingAnswer:
             for piece in pieces:
                 received += len(piece)
                 yield piece
+                _refuse_after_fork(self._pid)
                 direct = _direct_bytes(self._response, received)
                 if direct > 0:
                     break
@@ -129,24 +142,31 @@ class _BlockingAnswer:
                     raise httpcore.ReadError(f"{direct} bytes are missing")
                 direct -= len(piece)
                 yield piece
+                _refuse_after_fork(self._pid)
         except _failures as error:
             raise _failure(error, str(self._response.url)) from error
 
     async def close(self) -> None:
-        self._response.close()
+        if os.getpid() == self._pid:
+            self._response.close()
 
 
 class BlockingWire:
     def __init__(self, config: ClientConfig) -> None:
         told = _Settings(config)
         self._timeout = config.timeout
-        self._http = httpx.Client(headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits)
+
+        def create() -> httpx.Client:
+            return httpx.Client(headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits)
+
+        self._pools = PerProcess(lambda: (create(), create()))
 
     async def send(self, request: Request) -> Answer:
         content = None if request.body is None else iterate(request.body.pieces())
-        prepared = self._http.build_request(request.method, request.url, headers=_headers(request), content=content)
+        http = self._pools.get()[request.serves_download]
+        prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
         try:
-            return _BlockingAnswer(self._http.send(prepared, stream=True), self._timeout)
+            return _BlockingAnswer(http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
             raise _failure(error, request.url) from error
 
@@ -157,12 +177,14 @@ class BlockingWire:
         sleep(seconds)  # noqa: ASYNC251
 
     async def close(self) -> None:
-        self._http.close()
+        for http in self._pools.get():
+            http.close()
 
 
 class _WaitingAnswer:
     def __init__(self, response: httpx.Response, timeout: float) -> None:
         self._response = response
+        self._pid = os.getpid()
         self._timeout = timeout
         self.status = response.status_code
         self.headers: Mapping[str, str] = response.headers
@@ -175,6 +197,7 @@ class _WaitingAnswer:
             async for piece in pieces:
                 received += len(piece)
                 yield piece
+                _refuse_after_fork(self._pid)
                 direct = _direct_bytes(self._response, received)
                 if direct > 0:
                     break
@@ -185,26 +208,31 @@ class _WaitingAnswer:
                     raise httpcore.ReadError(f"{direct} bytes are missing")
                 direct -= len(piece)
                 yield piece
+                _refuse_after_fork(self._pid)
         except _failures as error:
             raise _failure(error, str(self._response.url)) from error
 
     async def close(self) -> None:
-        await self._response.aclose()
+        if os.getpid() == self._pid:
+            await self._response.aclose()
 
 
 class WaitingWire:
     def __init__(self, config: ClientConfig) -> None:
         told = _Settings(config)
         self._timeout = config.timeout
-        self._http = httpx.AsyncClient(
-            headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits
-        )
+
+        def create() -> httpx.AsyncClient:
+            return httpx.AsyncClient(headers=told.headers, verify=told.verify, timeout=told.timeout, limits=told.limits)
+
+        self._pools = PerProcess(lambda: (create(), create()))
 
     async def send(self, request: Request) -> Answer:
         content = None if request.body is None else request.body.pieces()
-        prepared = self._http.build_request(request.method, request.url, headers=_headers(request), content=content)
+        http = self._pools.get()[request.serves_download]
+        prepared = http.build_request(request.method, request.url, headers=_headers(request), content=content)
         try:
-            return _WaitingAnswer(await self._http.send(prepared, stream=True), self._timeout)
+            return _WaitingAnswer(await http.send(prepared, stream=True), self._timeout)
         except httpx.TransportError as error:
             raise _failure(error, request.url) from error
 
@@ -215,4 +243,5 @@ class WaitingWire:
         await anyio.sleep(seconds)
 
     async def close(self) -> None:
-        await self._http.aclose()
+        for http in self._pools.get():
+            await http.aclose()

@@ -1,0 +1,28 @@
+"""State that a forked child must not share with its parent: connections, locks, and the name of a sender."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+T = TypeVar("T")
+
+
+class PerProcess(Generic[T]):
+    """
+    One value for each process, created at its first use there.
+
+    A child keeps its parent's value untouched: closing it could end a connection that the parent still uses.
+    """
+
+    def __init__(self, create: Callable[[], T], first: T | None = None) -> None:
+        self._create = create
+        self._values = {os.getpid(): create() if first is None else first}
+
+    def get(self) -> T:
+        pid = os.getpid()
+        if pid in self._values:
+            return self._values[pid]
+        # A lock could have been held during the fork. `setdefault` needs none, and gives all threads the same value.
+        return self._values.setdefault(pid, self._create())

@@ -1,0 +1,28 @@
+// What the shared cases cannot say, because it belongs to one language: the types of its input, and fork.
+
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { MemoryStore } from '../../src/cas/memory-store.js';
+import { projectRoot } from '../support/project-root.js';
+import { serve } from '../support/served.js';
+import { describeWith } from '../support/shared.js';
+import { clientsDirectory, installed, pythonProgram, run } from './toolchains.js';
+
+describeWith('Python', 'python3', installed('python3'), () => {
+  it('converts or refuses input, and works after a fork', async () => {
+    const { url, server } = await serve(new MemoryStore());
+    try {
+      const { stdout } = await run(await pythonProgram(), [join(clientsDirectory, 'python/inputs.py'), url]);
+      expect(stdout.trim().split('\n')).toHaveLength(7);
+    } finally {
+      await server.close();
+    }
+  });
+});
+
+describeWith('Go', 'go', installed('go'), () => {
+  it('passes the tests of its package', async () => {
+    const { stdout } = await run('go', ['test', '-C', join(projectRoot, 'sdk/go'), '-v', './...']);
+    expect(stdout).toContain('PASS: TestWrongInputIsRefusedByName');
+  });
+});
