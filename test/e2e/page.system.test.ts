@@ -126,9 +126,11 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
       const client = connect(url);
       const name = '<img src=x onerror=alert(1)>';
       const film = "Ann's film.webm";
+      // So large that the browser fetches it by itself.
+      const frames = 'no film '.repeat(2 ** 21 + 1);
       try {
         const hash = await uploadTree(client, {
-          ...{ 'a.txt': '<b>bold</b>', [film]: 'no film' },
+          ...{ 'a.txt': '<b>bold</b>', [film]: frames },
           ...{
             'index.html': '<img src=dot.svg>',
             'dot.svg': '<svg xmlns="http://www.w3.org/2000/svg" width="1" height="1"/>',
@@ -155,12 +157,13 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await page.getByRole('link', { name, exact: true }).click();
         await page.getByRole('link', { name: film }).click();
         await asked;
+        await page.getByText('not checked against its digest').waitFor();
         const [download] = await Promise.all([
           page.waitForEvent('download'),
           page.getByRole('button', { name: 'Download', exact: true }).click(),
         ]);
         expect(download.suggestedFilename()).toBe(film);
-        expect(await readFile(await download.path(), 'utf8')).toBe('no film');
+        expect((await readFile(await download.path(), 'utf8')) === frames).toBe(true);
         // The worker leaves trees alone that are opened by their addresses, with all that belongs to them.
         const site = await page.context().newPage();
         await site.goto(`${url.replace('//', '//ann:correct%20horse@')}/trees/${hash}/`);

@@ -72,6 +72,25 @@ describe.each<HttpVersion>(['h1', 'h2'])('over %s', (version) => {
     expect(JSON.parse(denied.body.toString())).toMatchObject({ code: 5002, error: 'PERMISSION_DENIED' });
   });
 
+  it.each([
+    { name: 'no credentials', headers: {}, want: /^Basic .*Bearer / },
+    {
+      name: 'a wrong password',
+      headers: { authorization: `Basic ${btoa('ghost:wrong horse')}` },
+      want: /^Basic .*Bearer /,
+    },
+    { name: 'a wrong token', headers: { authorization: 'Bearer wrong' }, want: /^Bearer realm="cairn"$/ },
+    { name: 'X-Requested-With', headers: { 'x-requested-with': 'page' }, want: /^Bearer realm="cairn"$/ },
+  ])('offers Basic only to callers without a login of their own: $name', async ({ headers, want }) => {
+    const rpc = {
+      method: 'POST',
+      body: Buffer.from('{}'),
+      headers: { ...headers, 'content-type': 'application/json' },
+    };
+    expect((await as('nobody', `/blobs/${hex}`, { headers })).headers['www-authenticate']).toMatch(want);
+    expect((await as('nobody', '/cairn.v1.AccountService/GetUser', rpc)).headers['www-authenticate']).toMatch(want);
+  });
+
   it('every route of the API of files asks for credentials', async () => {
     const { paths } = JSON.parse((await as('nobody', '/api/v1/openapi.json')).body.toString()) as {
       paths: Record<string, Record<string, unknown>>;

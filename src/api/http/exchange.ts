@@ -5,7 +5,7 @@ import type { ByteBudget } from '../../base/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { challenge } from '../auth/challenge.js';
+import { challengeFor } from '../auth/challenge.js';
 import type { Gate } from '../auth/gate.js';
 import type { Need, Principal } from '../auth/principal.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../error-map.js';
@@ -168,7 +168,7 @@ export class Exchange {
       return;
     }
     const always = {
-      ...(code === 'unauthenticated' && Object.fromEntries([challenge])),
+      ...(code === 'unauthenticated' && { 'www-authenticate': challengeFor((name) => this.header(name)) }),
       'cache-control': 'no-store',
     };
     const refusal = callRefusal(this.path, this.header('content-type'), error);

@@ -11,7 +11,7 @@ import {
 } from '@connectrpc/connect-node';
 import { limits } from '../../base/limits.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
-import { challenge } from '../auth/challenge.js';
+import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { needOfMethod } from '../auth/method-needs.js';
 import { nobody, type Principal } from '../auth/principal.js';
 import { HeldBytes } from '../flow/held-bytes.js';
@@ -115,7 +115,7 @@ async function answer(
   });
   response.once('finish', () => void body.drain());
   try {
-    const caller = { authorization: request.headers.authorization, ...connection };
+    const caller = { authorization: authorizationOf(request.headers), ...connection };
     values.set(callerKey, caller);
     const admitted = parts.admit(call.method, received.header, caller, sessionOf(request));
     const principal = admitted instanceof Promise ? await admitted : admitted;
@@ -139,9 +139,10 @@ async function answer(
         body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isInsideMessage;
       },
     });
+    const headerOf = (name: string) => request.headers[name];
     const answered = await handler({ ...received, body: noteFailure(call, messages) });
     if (isText) answered.header?.set('content-type', textAnswerType);
-    if (answered.status === 401) response.setHeader(...challenge);
+    if (answered.status === 401) response.setHeader('www-authenticate', challengeFor(headerOf));
     if (answered.status === 405) response.setHeader('allow', handler.allowedMethods.join(', '));
     const sent = answered.body && isText ? encodeText(answered.body) : answered.body;
     const counted =

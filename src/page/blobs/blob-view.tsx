@@ -54,7 +54,8 @@ export function BlobView({ text }: { readonly text: string }) {
     await blobs.delete([digest.hash]);
     goTo('blobs');
   };
-  const keptBy = reasons.neededBy || (reasons.kept ? texts.blobs.keptAlone : texts.blobs.keptByNothing);
+  const keptBy =
+    texts.blobs.neededBy(reasons.neededBy) || (reasons.kept ? texts.blobs.keptAlone : texts.blobs.keptByNothing);
   return (
     <>
       <PageHead title={`${content.name.slice(0, 12)}…`} above={above}>

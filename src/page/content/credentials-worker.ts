@@ -44,6 +44,8 @@ async function answer({ request, clientId }: RequestEvent): Promise<Response> {
   const page = await scope.clients.get(clientId);
   const token = page && (await tokenOf(page));
   const headers = new Headers(request.headers);
+  // As in own-login.ts.
+  headers.set('x-requested-with', 'cairn');
   if (token !== undefined) headers.set('authorization', `Bearer ${token}`);
   return fetch(request.url, { headers, signal: request.signal });
 }

@@ -1,4 +1,4 @@
-// Shows content: pictures and text that the page reads by itself, sound and films that the browser fetches by ranges.
+// Shows content, which the page reads by itself and checks. Only large audio and video is fetched by the browser, by ranges.
 
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Failure } from '../parts/failure.js';
@@ -10,6 +10,8 @@ import { imageTypeOf, kindOfName } from './content-kind.js';
 import { useContentUrl } from './content-url.js';
 
 const imageBytesMax = 64 * 2 ** 20;
+/** Larger audio and video would take too long to load before it plays. */
+const verifiedMediumBytesMax = 16 * 2 ** 20;
 const textBytesStep = 64 * 2 ** 10;
 
 export function Viewer({ content }: { readonly content: Content }) {
@@ -71,10 +73,16 @@ interface MediumProps {
 }
 
 function Medium({ content, kind }: MediumProps) {
+  const texts = useTexts();
   const url = useContentUrl(content);
   const Player = kind;
-  if (url === undefined) return <WholeMedium content={content} kind={kind} />;
-  return <Player class="viewer" controls preload="metadata" src={url} title={content.name} />;
+  if (url === undefined || content.size <= verifiedMediumBytesMax) return <WholeMedium content={content} kind={kind} />;
+  return (
+    <>
+      <Player class="viewer" controls preload="metadata" src={url} title={content.name} />
+      <p class="quiet">{texts.viewer.unverified}</p>
+    </>
+  );
 }
 
 /** Plays when all of it is there. */

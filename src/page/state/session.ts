@@ -3,6 +3,7 @@
 
 import { type BlobClient, CairnError, connect, type ErrorCode, FileClient } from '../../client/browser.js';
 import { Cell, useCell } from './cell.js';
+import { ownLoginHeaders } from './own-login.js';
 import { remembered } from './remembered.js';
 
 export interface Session {
@@ -45,11 +46,11 @@ export function useSession(): Session {
 
 export async function openSession(): Promise<void> {
   const login = savedLogin.read();
-  const credentials = login && { token: login.token };
-  const blobs = connect(serverUrl, credentials);
+  const options = { token: login?.token, headers: ownLoginHeaders };
   try {
-    const { account, operations } = await (await blobs.accounts()).self();
-    const files = new FileClient({ addresses: [serverUrl], ...credentials });
+    const { account, operations } = await findSelf(login?.token);
+    const blobs = connect(serverUrl, options);
+    const files = new FileClient({ addresses: [serverUrl], ...options });
     const session: Session = {
       ...{ blobs, files },
       account: account?.name || undefined,
@@ -62,6 +63,12 @@ export async function openSession(): Promise<void> {
     if (error.code === 'unauthenticated') closeSession();
     else sessionState.value = { kind: 'failed', error };
   }
+}
+
+/** A password that the browser has cached does not count, because logging out could not end it. */
+async function findSelf(token: string | undefined) {
+  const client = connect(serverUrl, { token, headers: { ...ownLoginHeaders, 'cairn-ignore-basic': '1' } });
+  return (await client.accounts()).self();
 }
 
 /** To be called when the server does not know the caller any more. */
@@ -81,7 +88,7 @@ function closeSession(): void {
 
 /** Fails with `unauthenticated` if name and password do not belong together. */
 export async function logIn(user: string, password: string): Promise<void> {
-  const client = connect(serverUrl, { user, password });
+  const client = connect(serverUrl, { user, password, headers: ownLoginHeaders });
   try {
     const made = await (await client.accounts()).createToken({ label: 'browser', seconds: loginSeconds });
     savedLogin.write({ token: made.token, id: made.id });
@@ -107,7 +114,7 @@ const codes: Readonly<Record<number, ErrorCode>> = {
 
 /** What the server answers where the clients have no call for it. */
 export async function askServer({ token }: Session, path: string, request: RequestInit): Promise<Response> {
-  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  const headers = { ...ownLoginHeaders, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
   const answer = await fetch(path, { headers, ...request }).catch((cause: unknown) => {
     throw new CairnError('unavailable', 'the server cannot be reached', { cause });
   });

@@ -1,5 +1,6 @@
 // All that the page says, in Chinese.
 
+import { chineseReason } from './chinese-reason.js';
 import type { Texts } from './english.js';
 
 const number = (count: number) => count.toLocaleString('zh-CN');
@@ -110,6 +111,7 @@ export const chinese: Texts = {
     tooLarge: '图片过大，无法预览。',
     part: (shown, all) => `前 ${shown}，共 ${all}`,
     showMore: '显示更多',
+    unverified: '此文件边传输边播放，未按摘要校验。',
     empty: '此文件为空。',
   },
 
@@ -145,6 +147,7 @@ export const chinese: Texts = {
     checkedSince: '上次检查',
     notChecked: '尚未检查',
     keptBy: '保留原因',
+    neededBy: chineseReason,
     keptAlone: '单独存入，保留到被删除为止',
     keptByNothing: '无：下次回收时删除',
     keptUntil: '承诺保留到',
@@ -156,7 +159,7 @@ export const chinese: Texts = {
     blobs: '数据块',
     bytes: '字节',
     checks: '完整性检查',
-    checkedAll: '全部完好，检查时间',
+    checkedAll: '全部已检查，起始时间',
     checkedPart: (percent) => `已检查 ${percent}%`,
     damaged: '损坏',
     unreadable: '无法读取',

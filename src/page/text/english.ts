@@ -112,6 +112,7 @@ export const english = {
     tooLarge: 'This picture is too large for a preview.',
     part: (shown: string, all: string) => `The first ${shown} of ${all}`,
     showMore: 'Show more',
+    unverified: 'This file is played as it arrives, so it is not checked against its digest.',
     empty: 'This file is empty.',
   },
 
@@ -148,6 +149,8 @@ export const english = {
     checkedSince: 'Last checked',
     notChecked: 'not yet',
     keptBy: 'Kept by',
+    /** The server words the reason in English. */
+    neededBy: (reason: string) => reason,
     keptAlone: 'Nothing else: it stays until it is deleted',
     keptByNothing: 'Nothing: it goes with the next collection',
     keptUntil: 'Promised until',

@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError, connect, FileClient, storeFiles } from '../../client/browser.js';
+import { ownLoginHeaders } from '../state/own-login.js';
 import type { ToldError, UploadOrder, UploadReport, WorkerMessage } from './upload-messages.js';
 
 interface WorkerScope {
@@ -18,8 +19,8 @@ scope.postMessage('ready');
 
 async function upload({ url, token, files }: UploadOrder): Promise<void> {
   const reports = new Reports();
-  const credentials = token === undefined ? {} : { token };
-  const clients = { blobs: connect(url, credentials), files: new FileClient({ addresses: [url], ...credentials }) };
+  const options = { token, headers: ownLoginHeaders };
+  const clients = { blobs: connect(url, options), files: new FileClient({ addresses: [url], ...options }) };
   const numbered = files.map((file, index) => ({ ...file, index }));
   let error: ToldError | undefined;
   try {

@@ -1,0 +1,107 @@
+// What the web UI promises about logins and previews, in the full Chromium, which has a login dialog of its own.
+
+import { join } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { MemoryStore } from '../../src/cas/memory-store.js';
+import { connect } from '../../src/client/connect.js';
+import { FileClient } from '../../src/client/files/file-client.js';
+import { withDirectory } from '../support/local-store.js';
+import { browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
+import { serve } from '../support/served.js';
+import { describeWith } from '../support/shared.js';
+
+/** Fills the browser's own dialog with ann's password whenever it opens. Returns the paths that it has opened for. */
+async function fillDialogs(page: Page): Promise<string[]> {
+  const paths: string[] = [];
+  const tools = await page.context().newCDPSession(page);
+  tools.on(
+    'Fetch.requestPaused',
+    ({ requestId }) => void tools.send('Fetch.continueRequest', { requestId }).catch(() => {}),
+  );
+  tools.on('Fetch.authRequired', ({ requestId, request }) => {
+    paths.push(new URL(request.url).pathname);
+    const authChallengeResponse = {
+      response: 'ProvideCredentials',
+      username: 'ann',
+      password: 'correct horse',
+    } as const;
+    tools.send('Fetch.continueWithAuth', { requestId, authChallengeResponse }).catch(() => {});
+  });
+  await tools.send('Fetch.enable', { handleAuthRequests: true });
+  return paths;
+}
+
+describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
+  let browser: Browser;
+  beforeAll(async () => {
+    buildPage();
+    browser = await startBrowser(path);
+  });
+  afterAll(() => browser.close());
+
+  it.each([
+    { name: 'in a new browser', visitsFirst: [] },
+    // The browser then sends the password with every request below the directory of that path.
+    { name: 'in a browser that has cached the password', visitsFirst: ['/metrics'] },
+  ])('logs in by its own form alone, and logs out, $name', ({ visitsFirst }) =>
+    withDirectory(async (directory) => {
+      const { server, url } = await serve(undefined, { data: join(directory, 'data') });
+      const client = connect(url);
+      const { page } = await openPage(browser, 'about:blank');
+      try {
+        await (await client.accounts()).addAccount({ name: 'ann', roles: ['admin'], password: 'correct horse' });
+        const dialogs = await fillDialogs(page);
+        for (const first of visitsFirst) expect((await page.goto(url + first))?.status()).toBe(200);
+        const logInButton = page.getByRole('button', { name: 'Log in' });
+        const isLoggedIn = async () => {
+          await logInButton.or(page.getByText('Logged in as ann')).waitFor();
+          return !(await logInButton.isVisible());
+        };
+        const logIn = async (password: string) => {
+          await page.getByLabel('Account').fill('ann');
+          await page.getByLabel('Password').fill(password);
+          await logInButton.click();
+        };
+        await page.goto(url);
+        expect(await isLoggedIn()).toBe(false);
+        await logIn('wrong horse');
+        await page.getByRole('alert').first().waitFor();
+        await logIn('correct horse');
+        await page.getByText('Logged in as ann').waitFor();
+        await page.reload();
+        expect(await isLoggedIn()).toBe(true);
+        const token = await page.evaluate(
+          'JSON.parse(Object.values(localStorage).find((value) => value.includes("token"))).token',
+        );
+        await page.getByRole('button', { name: 'Log out' }).click();
+        const headers = { authorization: `Bearer ${token}` };
+        await expect.poll(async () => (await fetch(`${url}/api/v1/files`, { headers })).status).toBe(401);
+        await page.reload();
+        expect(await isLoggedIn()).toBe(false);
+        expect(dialogs).toEqual(visitsFirst);
+      } finally {
+        await page.context().close();
+        client.close();
+        await server.close();
+      }
+    }),
+  );
+
+  it('plays a short film only from checked bytes, and says in Chinese what needs a blob', async () => {
+    const { server, url } = await serve(new MemoryStore());
+    const files = new FileClient({ addresses: [url] });
+    const { chunks } = await files.upload('film.webm', 'some frames');
+    const { page } = await openPage(browser, url, { locale: 'zh-CN' });
+    try {
+      await page.getByRole('link', { name: 'film.webm' }).click();
+      expect(await page.locator('video').getAttribute('src')).toMatch(/^blob:/);
+      await page.goto(`${url}/#/blob/${chunks[0]!.digest}`);
+      await page.getByText('文件 "film.webm" 的第 1 版').waitFor();
+    } finally {
+      await page.context().close();
+      files.close();
+      await server.close();
+    }
+  });
+});
