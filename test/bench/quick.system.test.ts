@@ -55,4 +55,4 @@ it('runs every scenario to its end', async () => {
     'Workers',
     'Memory',
   ]);
-}, 600_000);
+});

@@ -66,7 +66,7 @@ describe.each([
   itChaos('never passes its size, nor loses what it has promised to keep', 6, (chaos) => useCache(start, chaos));
 });
 
-it('becomes of servers that kept everything, when all were stopped', { timeout: 120_000 }, async () => {
+it('becomes of servers that kept everything, when all were stopped', async () => {
   const work = mkdtempSync(join(tmpdir(), 'cairn-cache-'));
   const group = await RaftProcesses.start(work, 3);
   try {
