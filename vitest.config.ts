@@ -18,28 +18,31 @@ const tiers = [
   { name: 'system', timeout: 15 * minute },
 ];
 
+const tags = [{ name: 'random' }];
+
 export default defineConfig({
-  plugins: process.env.CAIRN_COMPILED === undefined ? [cheapPasswords] : [cheapPasswords, compiledSource],
   test: {
-    // Tests wait for disks and for other processes, so it takes more workers than processors to keep those busy.
+    // Tests wait for disks and for other processes, so it takes more workers than processors to keep those busy. `test:system` takes
+    // fewer: its tests start clusters, whose servers miss their deadlines on an overloaded machine.
     maxWorkers: availableParallelism() + 3,
-    setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
-    // A condition that holds immediately on an idle machine may take long on a busy one.
-    expect: { poll: { timeout: 4 * minute } },
-    tags: [{ name: 'random' }],
-    // Tests allocate many short-lived objects. With the default of 16 MiB, garbage collection takes a tenth of their time.
-    execArgv: ['--max-semi-space-size=64'],
     globalSetup: ['test/support/bundle-command.ts'],
-    // A process per file would load the same modules hundreds of times.
-    isolate: false,
+    tags,
     projects: tiers.map(({ name, timeout }, index) => ({
-      extends: true,
+      plugins: process.env.CAIRN_COMPILED === undefined ? [cheapPasswords] : [cheapPasswords, compiledSource],
       test: {
         name,
         include: [`test/**/*.${name}.test.ts`],
+        sequence: { groupOrder: index },
+        tags,
+        setupFiles: ['test/support/equal-bytes.ts', 'test/support/watch-tests.ts'],
         testTimeout: timeout,
         hookTimeout: timeout,
-        sequence: { groupOrder: index },
+        // A condition that holds immediately on an idle machine may take long on a busy one.
+        expect: { poll: { timeout: 4 * minute } },
+        // Tests allocate many short-lived objects. With the default of 16 MiB, garbage collection takes a tenth of their time.
+        execArgv: ['--max-semi-space-size=64'],
+        // A process per file would load the same modules hundreds of times.
+        isolate: false,
       },
     })),
   },

@@ -99,6 +99,9 @@ describe('a server', () => {
   it('answers many requests at once, and other connections meanwhile', async () => {
     await serve();
     const other = await speaker();
+    // The server closes a connection that sends nothing at first.
+    other.sendJson('LIST', 0n, {});
+    await other.receiveJson();
     const names = Array.from({ length: 100 }, (_, i) => `file ${i}`);
     for (const [i, name] of names.entries()) {
       client.sendJson('UPLOAD', BigInt(i), { file_name: name, file_content: Buffer.from(name).toString('base64') });
