@@ -46,7 +46,8 @@ async function* readsOf(
     const start = Math.max(0, range.start - offset);
     const length = Math.min(digest.size, range.end - offset) - start;
     const isBatched = length === digest.size && length <= limits.batchReadBytesMax;
-    if (whole.length > 0 && !(isBatched && wholeBytes + length <= limits.batchReadBytesMax)) {
+    const fits = whole.length < limits.batchItemsCountMax && wholeBytes + length <= limits.batchReadBytesMax;
+    if (whole.length > 0 && !(isBatched && fits)) {
       yield readWhole(client, whole, signal);
       whole = [];
       wholeBytes = 0;

@@ -28,5 +28,7 @@ export async function compileRelease(release: Release, directory: string): Promi
   // Its types were checked when it was released.
   const flags = ['-p', 'tsconfig.build.json', '--noCheck', '--declaration', 'false'];
   execFileSync('node_modules/.bin/tsc', flags, { cwd: directory, stdio: 'inherit' });
+  // From 0.2.0 on the command runs from a bundle.
+  if (release !== '0.1.0') execFileSync(process.execPath, ['dist/cli/bundle.js'], { cwd: directory, stdio: 'inherit' });
   return join(directory, 'bin/cairn');
 }

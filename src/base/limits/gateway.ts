@@ -31,6 +31,10 @@ export const gatewayLimits = {
   remoteTreePageBytes: mib,
   /** Chunks of one blob: as many digests as fit into a message. */
   remoteChunksCountMax: 32_768,
+  /** A blob that is spliced: as many chunks of the greatest length that SplitBlob cuts. */
+  remoteSplicedBytesMax: 32_768 * 2 * mib,
+  /** Distinct blobs that the result of one action names, with those in its output directories. */
+  remoteOutputsCountMax: 1_000_000,
   /** Objects of one question of git-lfs. */
   lfsObjectsCountMax: 1000,
 } as const;

@@ -23,6 +23,8 @@ export const treesLimits = {
   treeMessagePathCharactersMax: 512,
   /** Digests of missing blobs that CheckTree names. */
   treeMissingCountMax: 1000,
+  /** Missing or damaged blobs of one tree whose paths `fsck` looks up. */
+  fsckPathsCountMax: 100,
   /** Trees that are remembered as complete. */
   completeTreesCountMax: 1024,
   /** Names looked up to find a path in a tree, including those of links on the way. */

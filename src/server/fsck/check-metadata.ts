@@ -3,7 +3,7 @@
 import { join, relative } from 'node:path';
 import type { BlobStore } from '../../base/blob-store.js';
 import { systemClock } from '../../base/clock.js';
-import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../base/digest.js';
+import { type BlobHash, emptyDigest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { crc32 } from '../../base/node/crc32.js';
@@ -70,17 +70,22 @@ export async function findNeeds(
   { store, isWhole }: { readonly store: Pick<BlobStore, 'open'>; readonly isWhole: (hash: BlobHash) => boolean },
 ): Promise<ReadonlyMap<string, NeedyBlob>> {
   const found = new Map<string, NeedyBlob>();
-  let wrong: BlobHash[] = [];
+  const wrong = new Map<string, BlobHash>();
   const marks = new PassedMarks((hash) => {
     const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
-    if (!isFine && !found.has(hashKey(hash))) wrong.push(hash);
+    if (!isFine && !found.has(hashKey(hash))) wrong.set(hashKey(hash), hash);
   });
   for await (const root of new NeededBlobs({ kv, clock: systemClock, kinds: rootKinds({ store, kv }) }).roots()) {
-    wrong = [];
+    wrong.clear();
     const isWhole = await root.mark(marks);
-    for (const hash of wrong) found.set(hashKey(hash), { hash, neededBy: await root.describe(hash) });
+    // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.
+    const withoutPath =
+      wrong.size > limits.fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
+    for (const [index, [key, hash]] of [...wrong].entries()) {
+      found.set(key, { hash, neededBy: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
+    }
     // Otherwise a node that is missing or damaged says enough.
-    if (!isWhole && wrong.length === 0 && found.size === 0) {
+    if (!isWhole && wrong.size === 0 && found.size === 0) {
       report({
         where: await root.describe(emptyDigest.hash),
         what: 'its list of blobs makes no sense',

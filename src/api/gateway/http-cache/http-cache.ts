@@ -37,7 +37,7 @@ export function httpCacheRoutes(parts: GatewayParts): Route[] {
             const name = nameOf(namespace, key);
             const hash = hashIn(key);
             return hash === undefined
-              ? readValue(parts, exchange, name, { isUsable: (value) => hasNamedBlobs(parts, name, value) })
+              ? readValue(parts, exchange, name, { isUsable: (value) => hasNamedBlobs(parts, name, value, exchange) })
               : countedLookup(parts, exchange, name.namespace, () => readSha256(parts, exchange, hash));
           },
         },

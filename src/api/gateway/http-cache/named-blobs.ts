@@ -12,24 +12,29 @@ import {
 import { type ReferenceName, readReference } from '../../../reference/reference.js';
 import type { GatewayReading } from '../gateway-parts.js';
 import { readWhole } from '../read-whole.js';
-import { hasOutputs } from '../remote-execution/action-cache.js';
+import { type Cancelable, hasOutputs } from '../remote-execution/action-cache.js';
 import { readMessage } from '../remote-execution/read-message.js';
 
 const resultKey = /^ac\/[0-9a-f]{64}$/;
 const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
 
-export async function hasNamedBlobs(parts: GatewayReading, name: ReferenceName, value: Digest): Promise<boolean> {
+export async function hasNamedBlobs(
+  parts: GatewayReading,
+  name: ReferenceName,
+  value: Digest,
+  call: Cancelable,
+): Promise<boolean> {
   if (value.size > limits.namingValueBytesMax) return true;
-  if (resultKey.test(name.key)) return hasOutputsOfValue(parts, value);
+  if (resultKey.test(name.key)) return hasOutputsOfValue(parts, value, call);
   const info = archiveInfoKey.exec(name.key);
   return info === null || hasArchive(parts, { namespace: name.namespace, key: info[1] ?? '' }, value);
 }
 
 /** Others than Bazel store what they like under such a key. */
-async function hasOutputsOfValue(parts: GatewayReading, value: Digest): Promise<boolean> {
+async function hasOutputsOfValue(parts: GatewayReading, value: Digest, call: Cancelable): Promise<boolean> {
   try {
     const result = await readMessage(parts.blobs, ActionResultSchema, value);
-    return result !== undefined && (await hasOutputs(parts, result.message, DigestFunction_Value.SHA256));
+    return result !== undefined && (await hasOutputs(parts, result.message, DigestFunction_Value.SHA256, call));
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
     throw error;

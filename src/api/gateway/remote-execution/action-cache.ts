@@ -2,8 +2,10 @@
 // downloading may ask for it hours later.
 
 import { toBinary } from '@bufbuild/protobuf';
-import { type Digest, hashHex, hashKey } from '../../../base/digest.js';
+import { type Digest, digestKey, hashHex, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { yieldTurn } from '../../../base/interruptible.js';
+import { limits } from '../../../base/limits.js';
 import {
   type ActionResult,
   ActionResultSchema,
@@ -14,12 +16,18 @@ import {
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { type ReferenceName, readReference } from '../../../reference/reference.js';
+import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
 import type { GatewayParts, GatewayReading } from '../gateway-parts.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { readMessage, type StoredMessage } from './read-message.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
 type Asked = Pick<GetActionResultRequest, 'instanceName' | 'actionDigest' | 'digestFunction'>;
+
+/** A call. Its signal is read only by long walks, since the fast path creates it on demand. */
+export interface Cancelable {
+  readonly signal: AbortSignal;
+}
 
 function nameOf({ instanceName, actionDigest, digestFunction }: Asked): ReferenceName {
   const { hash, size } = fromRemoteDigest(actionDigest);
@@ -30,11 +38,12 @@ function nameOf({ instanceName, actionDigest, digestFunction }: Asked): Referenc
 export async function getActionResult(
   parts: GatewayReading,
   request: GetActionResultRequest,
+  call?: Cancelable,
 ): Promise<StoredMessage<typeof ActionResultSchema>> {
   const name = nameOf(request);
   const reference = await readReference(parts.notes, name);
   const result = reference && (await readMessage(parts.blobs, ActionResultSchema, reference.blob));
-  const isComplete = result !== undefined && (await hasOutputs(parts, result.message, request.digestFunction));
+  const isComplete = result !== undefined && (await hasOutputs(parts, result.message, request.digestFunction, call));
   parts.countLookup(name.namespace, isComplete);
   if (isComplete) return result;
   throw new CairnError('not_found', 'there is no result of this action');
@@ -54,33 +63,45 @@ export async function updateActionResult(
   return actionResult;
 }
 
-/** Whether everything is here that a result names. It is promised from then on. */
+/** Whether everything is here that a result names. It is promised from then on. A tree that it names many times is read once. */
 export async function hasOutputs(
   parts: Pick<GatewayReading, 'blobs' | 'sha256'>,
   { outputFiles, outputDirectories, stdoutDigest, stderrDigest }: ActionResult,
   digestFunction: DigestFunction_Value,
+  call?: Cancelable,
 ): Promise<boolean> {
   const store = storeFor(parts, digestFunction);
   const needed = new Map<string, Digest>();
   const need = (message: Parameters<typeof fromRemoteDigest>[0]) => {
     const digest = fromRemoteDigest(message);
     needed.set(hashKey(digest.hash), digest);
+    refuseTooMany(needed.size, limits.remoteOutputsCountMax, 'outputs');
   };
   for (const { digest } of outputFiles) need(digest);
   if (stdoutDigest) need(stdoutDigest);
   if (stderrDigest) need(stderrDigest);
+  const readTrees = new Set<string>();
   for (const { treeDigest } of outputDirectories) {
+    const digest = fromRemoteDigest(treeDigest);
+    if (readTrees.has(digestKey(digest))) continue;
+    if (readTrees.size > 0) await yieldTurn(call?.signal);
+    readTrees.add(digestKey(digest));
     need(treeDigest);
-    const tree = await readMessage(store, TreeSchema, fromRemoteDigest(treeDigest));
+    const tree = await readMessage(store, TreeSchema, digest);
     if (tree === undefined) return false;
     const { root, children } = tree.message;
     const directories: Directory[] = root ? [root, ...children] : children;
     for (const { files } of directories) for (const { digest } of files) need(digest);
   }
   const digests = [...needed.values()];
-  const stats = await store.stat(
-    digests.map(({ hash }) => hash),
-    { kept: true },
-  );
-  return digests.every(({ size }, index) => stats[index]?.size === size);
+  for (let start = 0; start < digests.length; start += limits.lookupSliceCountMax) {
+    if (start > 0) await yieldTurn(call?.signal);
+    const slice = digests.slice(start, start + limits.lookupSliceCountMax);
+    const stats = await store.stat(
+      slice.map(({ hash }) => hash),
+      { kept: true },
+    );
+    if (slice.some(({ size }, index) => stats[index]?.size !== size)) return false;
+  }
+  return true;
 }

@@ -3,7 +3,7 @@
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { refuseWhenCanceled } from '../../../base/interruptible.js';
+import { yieldTurn } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
 import { digestBlob } from '../../../blake3/hasher.js';
 import { createCutter, defaultChunking } from '../../../chunk/chunking.js';
@@ -61,6 +61,10 @@ export async function spliceBlob(
   const store = storeFor(parts, digestFunction);
   const [present] = await store.stat([digest.hash], { kept: true });
   if (present?.size !== digest.size) {
+    // One chunk may be named many times, so a small request can stand for any size.
+    if (digest.size > limits.remoteSplicedBytesMax) {
+      throw new CairnError('invalid_argument', `a spliced blob has at most ${limits.remoteSplicedBytesMax} bytes`);
+    }
     const chunks = async function* () {
       for (const chunk of chunkDigests) yield* blocksOf(parts, chunk, digestFunction, signal);
     };
@@ -83,7 +87,7 @@ async function* blocksOf(
     if (handle.digest.size !== size)
       throw new CairnError('not_found', `${hashHex(hash)} has ${handle.digest.size} bytes`);
     for (let start = 0; start < size; start += limits.readBytesMax) {
-      refuseWhenCanceled(signal);
+      await yieldTurn(signal);
       yield await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) });
     }
   } finally {

@@ -3,7 +3,7 @@
 import type { NamedBlobs } from '../../../base/blob-store.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { refuseWhenCanceled } from '../../../base/interruptible.js';
+import { yieldTurn } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
 import {
   type Directory,
@@ -27,7 +27,7 @@ export async function* walkTree(
   let directories: Directory[] = [];
   let bytes = 0;
   for (let digest = pending.pop(); digest !== undefined; digest = pending.pop()) {
-    refuseWhenCanceled(signal);
+    await yieldTurn(signal);
     const stored = await readMessage(store, DirectorySchema, digest);
     if (stored === undefined) {
       if (digest === root) throw new CairnError('not_found', 'the root directory is not here');

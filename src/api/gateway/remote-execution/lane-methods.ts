@@ -104,9 +104,9 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
       messages.release();
     }
   };
-  const tellResult: Serve = async (_parts, _call, messages) => {
+  const tellResult: Serve = async (_parts, call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
-    return [envelopeOf((await getActionResult(parts, request)).bytes)];
+    return [envelopeOf((await getActionResult(parts, request, call)).bytes)];
   };
   const storage = ContentAddressableStorage.method;
   const unary: readonly (readonly [DescMethodUnary, Serve])[] = [

@@ -42,7 +42,7 @@ export function addRemoteExecution(router: ConnectRouter, parts: GatewayParts, r
   router
     .service(Capabilities, { getCapabilities: () => capabilities })
     .service(ActionCache, {
-      getActionResult: async (request) => (await getActionResult(parts, request)).message,
+      getActionResult: async (request, context) => (await getActionResult(parts, request, context)).message,
       updateActionResult: (request) => updateActionResult(parts, request),
     })
     .service(ContentAddressableStorage, blobStorageService(parts, rpc))
