@@ -59,6 +59,8 @@ async function toldAs(
   try {
     return await answer();
   } catch (error) {
+    // A condition or a range has failed. Nx sends neither, and the server is not at fault.
+    if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
     if ([code, 'already_exists', 'canceled', ...toldAsTheyAre].includes(actual)) throw error;
     exchange.fault = error;

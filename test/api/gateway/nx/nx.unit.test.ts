@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest';
 import type { GatewayParts } from '../../../../src/api/gateway/gateway-parts.js';
 import { nxRoutes } from '../../../../src/api/gateway/nx/nx.js';
+import { Refusal } from '../../../../src/api/http/answer.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
 import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
 
@@ -20,3 +21,11 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
     await expect(methods.PUT!.handle({} as Exchange, '123')).rejects.toMatchObject({ status: 403 });
   },
 );
+
+it("does not take a request's failed condition for a fault of the server", async () => {
+  const refusal = new Refusal(new CairnError('failed_precondition', 'another tag'), {});
+  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(refusal) } } as unknown as GatewayParts)[0]!;
+  const exchange = {} as Exchange;
+  await expect(methods.PUT!.handle(exchange, '123')).rejects.toBe(refusal);
+  expect(exchange.fault).toBeUndefined();
+});
