@@ -137,7 +137,9 @@ itAgrees('a node of a tree, which has one encoding', (random) => {
   const node = answerOf(() => decodeNode(bytes), 'invalid_argument');
   if (node === undefined) return false;
   expect(encodeNode(node)).toEqual(bytes);
-  expect(toBinary(TreeSchema, fromBinary(TreeSchema, bytes))).toEqual(bytes);
+  // protobuf-es drops a byte order mark at the start of a string.
+  if (!Buffer.from(bytes).includes('\uFEFF'))
+    expect(toBinary(TreeSchema, fromBinary(TreeSchema, bytes))).toEqual(bytes);
   return true;
 });
 

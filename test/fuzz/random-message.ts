@@ -20,7 +20,7 @@ export function randomMessage<Schema extends DescMessage>(
   const init: Record<string, unknown> = {};
   for (const field of schema.fields) {
     const isKnown = known(field) !== undefined;
-    if (depth > 4 || !random.chance(isKnown ? 0.9 : 0.5)) continue;
+    if (depth > 4 || !random.chance(isKnown || field.message !== undefined ? 0.9 : 0.4)) continue;
     const one = () => randomValue(random, field, known, depth);
     if (field.oneof !== undefined) init[field.oneof.localName] = { case: field.localName, value: one() };
     else if (field.fieldKind === 'list') init[field.localName] = Array.from({ length: random.pick([1, 1, 2, 5]) }, one);

@@ -46,6 +46,7 @@ let directory: string;
 let server: CairnServerProcess;
 let port: number;
 let checkedLogLength = 0;
+let adminsCount = 0;
 const untouched = { bytes: Buffer.from('no request names this blob'), path: '' };
 
 async function post<T>(path: string, body: object, headers: Record<string, string> = root): Promise<T> {
@@ -86,7 +87,9 @@ async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Pr
     post('/blobs', blob),
     post('/blobs', treeNode),
   ]);
-  await round({ fileId: stored.file_id!, manifest: stored.manifest!, uploadId: upload.upload_id! });
+  const info = await fetch(`${server.url}/api/v1/files/${stored.file_id}/info`, { headers: root });
+  const { manifest } = ((await info.json()) as Data).data;
+  await round({ fileId: stored.file_id!, manifest: manifest!, uploadId: upload.upload_id! });
   await removeUploads();
 
   const response = await fetch(server.url + untouched.path, { headers: root });
@@ -126,6 +129,8 @@ const extraHeaders = Object.entries({
 
 /** The request with its method, path, headers or body changed. Its framing stays right. */
 function mutated(random: SeededRandom, request: Request): Request {
+  // Its values are random already.
+  if (random.chance(0.4)) return request;
   const text = (sample: string, alphabet: string) =>
     Buffer.from(mutateText(random, [sample], alphabet).replace(/[\0\r\n]/g, '')).toString('latin1');
   const headers = { ...request.headers };
@@ -206,8 +211,8 @@ async function send(random: SeededRandom, request: Request, authorization: strin
 }
 
 /** Each round has an admin of its own, whose requests may end its tokens or change its password. */
-async function withAdmin(random: SeededRandom, round: (token: string) => Promise<unknown>): Promise<void> {
-  const username = `fuzz-${random.seed}`;
+async function withAdmin(round: (token: string) => Promise<unknown>): Promise<void> {
+  const username = `admin-${++adminsCount}`;
   await addAdmin(username);
   const { accessToken } = await post<{ accessToken: string }>('/cairn.v1.AccountService/CreateToken', {
     username,
@@ -223,7 +228,7 @@ function itSurvives(
   one: (random: SeededRandom, fixtures: Fixtures, token: string, turn: number) => Promise<void>,
 ): void {
   itRandom(name, rounds, (random) =>
-    withAdmin(random, (token) =>
+    withAdmin((token) =>
       withFixtures((fixtures) => {
         // The turns of consecutive seeds go through all samples. Each request has a generator of its own, since they overlap.
         const turns = Array.from({ length: requestsInRound }, (_, index) => random.seed * requestsInRound + index);

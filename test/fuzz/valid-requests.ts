@@ -59,7 +59,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
       '/streams/{key...}?from=0',
     ],
     ...['/v8/artifacts/status', '/api/v1/cluster/status', '/api/v1/raft/status', '/api/v1/nodes?status=online'],
-    ...['/api/v1/recovery/{task_id}', '/api/v1/rebalance/status', '/api/v1/folders?prefix=fuzz/&after=a'],
+    ...['/api/v1/recovery/{task_id}', '/api/v1/rebalance/status', '/api/v1/folders?prefix=fuzz/&after=fuzz/a'],
     ...[
       '/api/v1/files?page=1&page_size=5&prefix=f',
       '/api/v1/files/{file_id}?version=1',
@@ -114,7 +114,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
         ['DELETE /api/v1/tus/{upload_id}', undefined, tus],
         ['POST /api/v1/nodes/{node_id}/maintenance'],
         ['POST /api/v1/recovery/start', { chunk_ids: [`${fileId}_0`], priority: 'high' }],
-        ['POST /api/v1/rebalance/start', { max_migration_rate: 1000 }],
+        ['POST /api/v1/rebalance/start', { strategy: 'balance_by_capacity', max_migration_rate: 1000 }],
       ],
     );
 }
@@ -160,7 +160,7 @@ function withOddValue(random: SeededRandom, object: Record<string, unknown>): Re
   return { ...object, [random.pick([...Object.keys(object), '__proto__', 'other'])]: random.pick(oddValues) };
 }
 
-/** The names of accounts and nodes, and the keys of the metadata, are not among them: a valid request would take the server away. */
+/** The names of the fuzzer's own accounts and of the node are not among them: a valid request would lock the fuzzer out. */
 function knownValues({ fileId }: Fixtures, method: Pick<DescMethod, 'name'>): KnownValues {
   const digestPath = `blobs/${sha256}/${blob.length}`;
   const texts: Record<string, string> = {
@@ -175,7 +175,10 @@ function knownValues({ fileId }: Fixtures, method: Pick<DescMethod, 'name'>): Kn
     },
     resource_name: method.name === 'Read' ? digestPath : `uploads/1/${digestPath}`,
   };
+  Object.assign(texts, { stream_key: 'fuzz', username: 'fuzz', password: 'a password', content_type: 'a/b' });
   return ({ name, message, scalar }) => {
+    if (name === 'ino' || name === 'block_idx') return 1n;
+    if (name === 'digest_function') return 0;
     if (message?.typeName === 'zako.v1.digest.Digest') return { sizeBytes: BigInt(blob.length), blake3: blobHash };
     if (message?.name === 'Digest') return { sizeBytes: BigInt(blob.length), hash: sha256 };
     if (scalar === ScalarType.STRING) return texts[name];
@@ -196,7 +199,7 @@ export function rpcRequest(random: SeededRandom, fixtures: Fixtures, method: Des
   const messages = Array.from({ length: takesMany ? random.between(1, 3) : 1 }, () => {
     const message = randomMessage(random, method.input, knownValues(fixtures, method));
     const bytes = chosen.endsWith('json') ? asJson(method, message) : toBinary(method.input, message);
-    const sent = random.chance(0.3) ? mutateBytes(random, bytes) : bytes;
+    const sent = random.chance(0.15) ? mutateBytes(random, bytes) : bytes;
     const compressed = isGzip ? gzipSync(sent) : sent;
     return isBare ? compressed : envelopeOf(compressed, Number(isGzip));
   });
