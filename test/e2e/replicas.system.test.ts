@@ -1,6 +1,7 @@
 // Three servers that keep each other's blobs, in processes that are killed.
 
 import { readdir, rm } from 'node:fs/promises';
+import { request } from 'node:http';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
@@ -12,6 +13,7 @@ import { textKey } from '../../src/meta/keys.js';
 import { decodePlacement, groupOf, placementKey } from '../../src/replication/placement.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
+import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';
 import { TraceCollector } from '../support/trace-collector.js';
@@ -257,3 +259,32 @@ describe('three servers', () => {
     });
   });
 });
+
+it('servers store, copy and delete blobs after their workers have died in the middle of a write', () =>
+  withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3, { flags: ['--workers', '1'], env: mortalWorkers });
+    try {
+      const { urls, names } = group;
+      const bytes = earlyBlob(2 << 20);
+      await areSettled(urls, [bytes]);
+      const headers = { 'content-length': bytes.length };
+      request(urls[0] + pathOf(bytes), { method: 'PUT', headers })
+        .on('error', () => {})
+        .write(bytes.subarray(0, -1));
+      const temporaryFiles = async () =>
+        (await Promise.all(names.map((name) => readdir(join(directory, name, 'temp'))))).flat();
+      await expect.poll(temporaryFiles).not.toEqual([]);
+      await Promise.all(urls.map(killWorker));
+      await expect.poll(() => names.every((name) => group.log(name).includes('a worker has died'))).toBe(true);
+      await expect.poll(temporaryFiles).toEqual([]);
+      const status = (method: string, url: string) =>
+        fetch(url + pathOf(bytes), { method, ...(method === 'PUT' && { body: bytes }) }).then(({ ok }) => ok);
+      // The servers have to connect to each other again.
+      await expect.poll(() => status('PUT', urls[1]!), { interval: 250 }).toBe(true);
+      await expectAt(urls, [bytes]);
+      await expect.poll(() => status('DELETE', urls[2]!), { interval: 250 }).toBe(true);
+      expect(await Promise.all(urls.map((url) => status('HEAD', url)))).toEqual([false, false, false]);
+    } finally {
+      await group.stop();
+    }
+  }));
