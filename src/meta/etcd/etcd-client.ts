@@ -75,6 +75,11 @@ export class EtcdClient {
     return this.#attempt(call, (error) => failedToConnect(error));
   }
 
+  /** Calls back when one attempt has had its time, for streams, which have no timeout. Returns a function that cancels this. */
+  afterAttemptTimeout(callback: () => void): () => void {
+    return this.#clock.after(limits.etcdAttemptMillisecondsMax, callback);
+  }
+
   /** Waits before the next attempt, after this many failures. */
   pause(failures: number): Promise<void> {
     return sleep(this.#clock, backoff(failures, limits.kvRetryMilliseconds));

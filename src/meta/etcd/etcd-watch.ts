@@ -28,8 +28,11 @@ export async function* watchEtcd(
     const end = () => stop.abort();
     signal?.addEventListener('abort', end);
     client.closing.addEventListener('abort', end);
+    // A member confirms a watch immediately. Pings do not cover this time: a connection that closes before the call starts fails no call.
+    const cancelTimeout = client.afterAttemptTimeout(end);
     try {
       for await (const { batches, seen } of readStream(connection, prefix, range, next, stop.signal)) {
+        cancelTimeout();
         failures = 0;
         for (const batch of batches) {
           // A member that gets a snapshot from its leader tells again what it has told (etcd issue 15271).
@@ -49,6 +52,7 @@ export async function* watchEtcd(
       client.leave(connection);
       if (endsWhenCutOff) throw failure;
     } finally {
+      cancelTimeout();
       end();
       signal?.removeEventListener('abort', end);
       client.closing.removeEventListener('abort', end);

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { Code, ConnectError } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import type { EtcdClient } from '../../../src/meta/etcd/etcd-client.js';
 import { watchEtcd } from '../../../src/meta/etcd/etcd-watch.js';
@@ -14,7 +16,12 @@ async function* changesAt(revisions: readonly number[]) {
 
 it('hands out each revision once, also when a member goes back and tells older ones again', async () => {
   const member = { watch: { watch: () => changesAt([5, 6, 7, 5, 6, 7, 8]) } };
-  const client = { connection: member, closing: new AbortController().signal, refuseWhenClosed() {} };
+  const client = {
+    connection: member,
+    closing: new AbortController().signal,
+    refuseWhenClosed() {},
+    afterAttemptTimeout: () => () => {},
+  };
   const seen: number[] = [];
   const range = prefixRange(textKey(''));
   for await (const { revision } of watchEtcd(client as unknown as EtcdClient, textKey('p/'), range, { from: 5 })) {
@@ -22,4 +29,31 @@ it('hands out each revision once, also when a member goes back and tells older o
     if (revision === 8) break;
   }
   expect(seen).toEqual([5, 6, 7, 8]);
+});
+
+it('turns to the next member when one does not confirm the watch in time', async () => {
+  async function* silence(_: unknown, { signal }: { signal: AbortSignal }) {
+    await once(signal, 'abort');
+    yield await Promise.reject(new ConnectError('aborted', Code.Canceled));
+  }
+  const timeouts = new Set<() => void>();
+  const client = {
+    connection: { watch: { watch: silence } } as unknown,
+    closing: new AbortController().signal,
+    refuseWhenClosed() {},
+    afterAttemptTimeout(callback: () => void) {
+      timeouts.add(callback);
+      return () => timeouts.delete(callback);
+    },
+    leave() {
+      client.connection = { watch: { watch: () => changesAt([5]) } };
+    },
+    async pause() {},
+  };
+  const first = watchEtcd(client as unknown as EtcdClient, textKey('p/'), prefixRange(textKey('')), { from: 5 }).next();
+  expect(timeouts.size).toBe(1);
+  for (const timeout of [...timeouts]) timeout();
+  expect((await first).value.revision).toBe(5);
+  // A confirmed watch may stay silent.
+  expect(timeouts.size).toBe(0);
 });
