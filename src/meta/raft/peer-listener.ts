@@ -48,9 +48,17 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
         routes: (router) => router.service(PeerService, peerService(host)),
         // Nodes do not compress, and a stranger's few bytes must not expand to a large message.
         acceptCompression: [],
+        binaryOptions: { readUnknownFields: false },
         readMaxBytes: limits.raftPeerMessageBytesMax,
       });
-      server.on('request', routes);
+      server.on('request', (request, response) => {
+        try {
+          routes(request, response);
+        } catch {
+          // The adapter throws for a host that no URL can have.
+          response.writeHead(400).end();
+        }
+      });
     },
     async close() {
       const closed = new Promise<void>((resolve) => {

@@ -4,10 +4,12 @@ import { copyFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
+import { frameTypes } from '../../../src/http2/protocol.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { withDirectory } from '../../support/local-store.js';
 import { withPeerClient } from '../../support/peer-client.js';
 import { foundGroup, restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
+import { RawHttp2, request } from '../../support/raw-http2.js';
 
 const account = textKey('auth/account/root');
 const addAccount = ({ kv }: StartedNode) => kv.txn({ success: [{ kind: 'put', key: account, value: textKey('{}') }] });
@@ -80,3 +82,14 @@ it("admits a new node that can read a member's secret, and no other", { timeout:
     expect(first.node.group!.members.map(({ name }) => name).sort()).toEqual(['node-1', 'other-machine', 'same-user']);
   }),
 );
+
+it('survives a request with a host that no URL can have', () =>
+  withGroup(1, async ([node]) => {
+    const client = RawHttp2.open(Number(node!.node.self.address.split(':')[1]));
+    const path = '/cairn.raft.v1.PeerService/Hello';
+    client.send(request(1, { ':path': path, ':authority': 'a:b', 'content-type': 'application/grpc' }));
+    await expect.poll(() => client.of(frameTypes.headers, 1), soon).toHaveLength(1);
+    expect(client.fields(client.of(frameTypes.headers, 1)[0]!)).toContain(':status: 400');
+    client.socket.destroy();
+    expect((await hello(node!)).groupId).not.toBe('');
+  }));
