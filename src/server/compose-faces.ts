@@ -162,6 +162,7 @@ function rpcPartsOf(parts: FacesParts) {
     ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
     ...{ advertise, recommendedConcurrency, negotiateConcurrency },
     admit: admission({ gate: accounts.gate, tokens, tokenHolders, transportTokens }),
+    watchRevocation: accounts.gate.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: calls,

@@ -54,6 +54,7 @@ export function composeNodeCalls(parts: NodeCallsParts): NodeCalls {
     keptUntil: undefined,
     refuseDeletion: undefined,
     accounts: undefined,
+    watchRevocation: undefined,
     kv: undefined,
     treeNames: undefined,
     members: undefined,

@@ -153,7 +153,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     const files = linkedFiles(owner, { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
-      lane: new Lane({ ...over, remoteExecution }),
+      lane: new Lane({ ...over, remoteExecution, watchRevocation: gate.watch }),
       http: httpFace({ ...over, gate, anonymous, random, metrics, apiRoutes }),
     };
   };

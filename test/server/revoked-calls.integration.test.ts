@@ -7,6 +7,7 @@ import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-no
 import { expect, it } from 'vitest';
 import { connect } from '../../src/client/client.js';
 import { EventService } from '../../src/gen/cairn/v1/event_service_pb.js';
+import { ContentAddressableStorage } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { password } from '../support/accounts.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { LmofClient } from '../support/lmof-client.js';
@@ -41,6 +42,16 @@ async function openCalls(url: string, token: string, stream: string) {
   };
   void Promise.allSettled([watch()]).then(() => open.delete('watch'));
 
+  open.add('negotiation on the fast path');
+  const blobs = createClient(ContentAddressableStorage, createGrpcTransport({ baseUrl: url, sessionManager }));
+  async function* oneRequest() {
+    yield {};
+    await new Promise(() => {});
+  }
+  const negotiation = blobs.negotiateBlobs(oneRequest(), { headers })[Symbol.asyncIterator]();
+  await negotiation.next();
+  void Promise.allSettled([negotiation.next()]).then(() => open.delete('negotiation on the fast path'));
+
   const socket = createConnection(Number(new URL(url).port), '127.0.0.1').on('close', () => open.delete('lmof'));
   open.add('lmof');
   const lmof = new LmofClient(socket);
@@ -63,10 +74,10 @@ it('ends the calls of a revoked token, and no others', { timeout: 120_000 }, () 
       const [leaked, kept] = [await accounts.createToken({}), await accounts.createToken({})];
       const revoked = await openCalls(server.url, leaked.token, 'one');
       const valid = await openCalls(server.url, kept.token, 'two');
-      expect([revoked.open.size, valid.open.size]).toEqual([5, 5]);
+      expect([revoked.open.size, valid.open.size]).toEqual([6, 6]);
       await accounts.revokeToken(undefined, leaked.id);
       await expect.poll(() => [...revoked.open], { timeout: 60_000 }).toEqual([]);
-      expect(valid.open.size).toBe(5);
+      expect(valid.open.size).toBe(6);
       valid.close();
     } finally {
       admin.close();

@@ -122,7 +122,8 @@ async function answer(
     call.account = principal.name;
     values.set(principalKey, principal);
     if (principal === nobody) countAnonymous();
-    if (handler.method.methodKind !== 'unary' && !received.signal.aborted) endWhenRevoked(parts, call, principal, response);
+    if (handler.method.methodKind !== 'unary' && !received.signal.aborted)
+      endWhenRevoked(parts, call, principal, response);
     if (request.headers.expect !== undefined) response.writeContinue();
   } catch (error) {
     call.refusal = refusalOf(parts, call, error, received.signal);
@@ -172,8 +173,13 @@ async function answer(
 }
 
 /** Breaks a streaming call off when its caller loses the right to it. */
-function endWhenRevoked({ accounts }: RpcParts, call: CallState, principal: Principal, response: NodeResponse): void {
-  const stop = accounts?.accounts.gate.watch(principal, needOfMethod(call.method), () => response.destroy());
+function endWhenRevoked(
+  { watchRevocation }: RpcParts,
+  call: CallState,
+  principal: Principal,
+  response: NodeResponse,
+): void {
+  const stop = watchRevocation?.(principal, needOfMethod(call.method), () => response.destroy());
   if (stop !== undefined) response.once('close', stop);
 }
 

@@ -15,6 +15,7 @@ import type { TreeNames } from '../../named-tree/tree-names.js';
 import type { LiveStreams } from '../../stream/live-streams.js';
 import type { AnonymousRequests } from '../auth/anonymous-requests.js';
 import type { Caller } from '../auth/credentials.js';
+import type { Gate } from '../auth/gate.js';
 import type { Principal } from '../auth/principal.js';
 import type { GatewayParts, GatewayReading } from '../gateway/gateway-parts.js';
 import type { Logger } from '../logger.js';
@@ -74,6 +75,8 @@ export interface RpcParts {
   readonly clock: Clock;
   /** Asked about every call before its body is read. */
   readonly admit: Admission;
+  /** Ends streaming calls whose credentials were revoked; undefined for calls of nodes. */
+  readonly watchRevocation?: Gate['watch'] | undefined;
   /** What AccountService works on; undefined where there are no accounts to be kept. */
   readonly accounts?: Pick<AccountServiceParts, 'accounts' | 'signIn'> | undefined;
   /** What MetaService shows; undefined where there is no metadata. */
@@ -145,6 +148,7 @@ export type LaneParts = Pick<
   | 'logger'
   | 'clock'
   | 'admit'
+  | 'watchRevocation'
   | 'kv'
   | 'shutdown'
   | 'negotiateConcurrency'

@@ -16,6 +16,7 @@ import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { ServerStream } from '../../../http2/server-stream.js';
 import type { KvStore } from '../../../meta/kv.js';
+import { needOfMethod } from '../../auth/method-needs.js';
 import { remoteMethods } from '../../gateway/remote-execution/lane-methods.js';
 import { isHost } from '../../port/authority.js';
 import { logException } from '../../port/contained.js';
@@ -172,13 +173,18 @@ export class Lane {
     exchange: LaneExchange,
     protocol: LaneProtocol,
     timeoutError: ConnectError | undefined,
-    { name, serve }: LaneMethod,
+    { name, serve, needsHttp2 }: LaneMethod,
   ): Promise<void> {
+    let stopWatching: (() => void) | undefined;
     try {
       const caller = { authorization: exchange.headers.authorization, ...exchange.connection };
       const headers = { get: (key: string) => header(exchange, key) };
       const admitted = this.#parts.admit(name, headers, caller, exchange.session);
-      call.admitted(admitted instanceof Promise ? await admitted : admitted);
+      const principal = admitted instanceof Promise ? await admitted : admitted;
+      call.admitted(principal);
+      // Only a call that streams in both directions has no end of its own.
+      if (needsHttp2)
+        stopWatching = this.#parts.watchRevocation?.(principal, needOfMethod(name), () => exchange.destroy());
       const isGzip = isCompressed(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(
@@ -190,6 +196,8 @@ export class Lane {
       );
     } catch (error) {
       call.fail(error);
+    } finally {
+      stopWatching?.();
     }
   }
 }
