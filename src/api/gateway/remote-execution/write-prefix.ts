@@ -34,9 +34,12 @@ export class WritePrefix implements MessagePrefix {
       this.#shift = 0;
       return undefined;
     }
+    const shift = this.#shift;
+    this.#shift += 7;
+    // The generated code reads a number with more bytes than encoders write, or refuses it.
+    if (shift > (this.#field === dataTag ? 21 : 63)) return false;
     if (this.#field === dataTag) {
-      this.#length |= (byte & 0x7f) << this.#shift;
-      this.#shift += 7;
+      this.#length |= (byte & 0x7f) << shift;
       return byte < 0x80 ? this.#length === remaining : undefined;
     }
     if (byte < 0x80) this.#field = undefined;
