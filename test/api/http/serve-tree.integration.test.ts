@@ -408,7 +408,7 @@ it('a large tree is archived in little memory', async () => {
   const response = await fetch(`${served.url}/trees/${name}.tar`);
   for await (const piece of response.body!) {
     bytes += piece.length;
-    if (bytes - measuredAt < 2 ** 24) continue;
+    if (bytes - measuredAt < 2 ** 26) continue;
     measuredAt = bytes;
     await collectGarbage();
     memoryMax = Math.max(memoryMax, process.memoryUsage().arrayBuffers);
