@@ -3,10 +3,8 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 
-
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
-
 
 import { formatHash } from '../../src/base/digest.js';
 import type { AccountClient } from '../../src/client/account-client.js';
@@ -81,7 +79,11 @@ describeWith('a group of release 0.1.0', 'the whole git history', findRelease('0
   });
 });
 
-async function withAccounts<T>(url: string, as: ConnectOptions, work: (accounts: AccountClient) => Promise<T>): Promise<T> {
+async function withAccounts<T>(
+  url: string,
+  as: ConnectOptions,
+  work: (accounts: AccountClient) => Promise<T>,
+): Promise<T> {
   const client = connect(url, as);
   try {
     return await work(await client.accounts());
@@ -99,16 +101,23 @@ it('upgrades a group of 0.2.0 that has accounts, and closes its peer ports', { t
     const [first, second, last] = group.names as [string, string, string];
     const soon = { timeout: 60_000 };
     const root = { user: 'root', password };
-    const create = (name: string, as: ConnectOptions) => withAccounts(group.urlOf(name)!, as, (accounts) => accounts.createToken({}));
-    const revoke = (name: string, id: string) => withAccounts(group.urlOf(name)!, root, (accounts) => accounts.revokeToken(undefined, id));
+    const create = (name: string, as: ConnectOptions) =>
+      withAccounts(group.urlOf(name)!, as, (accounts) => accounts.createToken({}));
+    const revoke = (name: string, id: string) =>
+      withAccounts(group.urlOf(name)!, root, (accounts) => accounts.revokeToken(undefined, id));
     const expectEverywhere = async ({ token }: { token: string }, want: string) => {
       const outcomeAt = (url: string) =>
-        withAccounts(url, { token }, (accounts) => accounts.self()).then(({ account }) => account?.name, ({ code }) => code);
+        withAccounts(url, { token }, (accounts) => accounts.self()).then(
+          ({ account }) => account?.name,
+          ({ code }) => code,
+        );
       for (const url of group.urls) await expect.poll(() => outcomeAt(url), soon).toBe(want);
     };
     const hello = (name: string) => withPeerClient(group.peerAddressOf(name), (client) => client.hello({}));
     try {
-      await withAccounts(group.urls[0]!, {}, (accounts) => accounts.addAccount({ name: 'root', roles: ['admin'], password }));
+      await withAccounts(group.urls[0]!, {}, (accounts) =>
+        accounts.addAccount({ name: 'root', roles: ['admin'], password }),
+      );
       const stored = await create(first, root);
       group.program = undefined;
       await group.kill(first);
