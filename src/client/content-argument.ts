@@ -10,6 +10,12 @@ export type BytesInput = ArrayBufferView | ArrayBuffer | string;
 
 export type ContentInput = BytesInput | Blob | Iterable<BytesInput> | AsyncIterable<BytesInput>;
 
+interface NodeStreamState {
+  readonly readableEncoding: string | null;
+  readonly readableEnded: boolean;
+  readonly readableDidRead: boolean;
+}
+
 const encoder = new TextEncoder();
 
 export function isBytesInput(value: unknown): value is BytesInput {
@@ -39,8 +45,12 @@ export function sourceArgument(value: ContentInput, name: string): BlobSource {
   if (typeof value !== 'object' || value === null || !(Symbol.asyncIterator in value || Symbol.iterator in value)) {
     throw wrongType(name, 'bytes, a string, a Blob or a stream', value);
   }
+  const stream = value as Partial<NodeStreamState>;
+  // It would look like an empty one.
+  if (stream.readableEnded && stream.readableDidRead)
+    throw wrongArgument(name, 'was read to its end already: open it again');
   // A Node stream that was opened with an encoding has decoded its bytes. Only valid UTF-8 comes back as the same bytes.
-  const { readableEncoding: encoding } = value as { readonly readableEncoding?: string | null };
+  const encoding = stream.readableEncoding;
   if (typeof encoding === 'string' && !/^utf-?8$/i.test(encoding)) {
     throw wrongArgument(name, `decodes its bytes as ${encoding}: open it without an encoding`);
   }

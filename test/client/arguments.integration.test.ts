@@ -164,3 +164,17 @@ it('does not store what is no Blob as an empty file of a page', async () => {
   });
   expect([errors, await files.find('wrong')]).toEqual([['invalid_argument'], undefined]);
 });
+
+it('refuses a stream that was read already, which would look like an empty one', async () => {
+  const stream = Readable.from([Buffer.from('read twice')]);
+  await client.put(stream);
+  await expect(client.put(stream)).rejects.toMatchObject({ code: 'invalid_argument' });
+  await expect(files.uploadBatch([{ name: 'twice', content: stream }])).rejects.toMatchObject({
+    code: 'invalid_argument',
+  });
+});
+
+it('never stores a file that claims no size as an empty one', async () => {
+  // Other systems than Linux have no such file, and refuse it for that.
+  await expect(files.uploadFile('version', '/proc/version')).rejects.toMatchObject({ code: 'invalid_argument' });
+});

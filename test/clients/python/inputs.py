@@ -46,6 +46,7 @@ def reads_files_that_claim_no_size():
 
 def refuses_by_name():
     wrong = ["text", "", 5, None, {}, [1, 2], ["text"], io.StringIO("text"), Path("/no/such/file")]
+    wrong.append(io.BufferedWriter(io.BytesIO()))
     calls = [("content", upload, "wrong", each) for each in wrong for upload in (client.upload, upload_in_batch)]
     calls += [
         ("file_name", upload, each, b"")

@@ -85,6 +85,8 @@ def check_content(content: object) -> None:
     """Raises `InvalidParameter` unless it is bytes, a binary file or a stream. A stream's pieces are checked as they come."""
     if isinstance(content, io.TextIOBase):
         raise wrong_argument("content", "is a file opened as text: open it with 'rb'")
+    if isinstance(content, io.IOBase) and (content.closed or not content.readable()):
+        raise wrong_argument("content", "is a file that is not open for reading: open it with 'rb'")
     is_stream = isinstance(content, (Iterable, AsyncIterable)) and not isinstance(
         content, (str, Mapping, set, frozenset)
     )
