@@ -39,15 +39,15 @@ export function addTokenCommand(program: Command): void {
         else {
           output.line(made.token);
           note(`token ${made.id}`);
-          if (expires === undefined && made.expiresAt !== undefined) {
-            const advice = 'for one that lasts, log in again or give --user';
-            note(`it ends with the login or token that created it, by ${formatTime(made.expiresAt)}: ${advice}`);
+          if (made.parentId !== undefined) {
+            const latest = made.expiresAt === undefined ? '' : `, by ${formatTime(made.expiresAt)}`;
+            note(`it ends with the login or token that created it${latest}: for an independent one, give --user`);
           }
         }
       }),
     );
   add('list')
-    .description('print "id operations end label" for every token of an account')
+    .description('print "id operations end label" for every token of an account; --json adds the parent of each')
     .action((flags: TokenFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
         for await (const each of admin.tokens(flags.account))
@@ -74,9 +74,9 @@ function addRotateKey(token: Command): void {
     );
 }
 
-function tokenJson({ id, label, operations, createdAt, expiresAt }: TokenInfo) {
+function tokenJson({ id, label, operations, createdAt, expiresAt, parentId }: TokenInfo) {
   const ends = expiresAt !== undefined && { expires_at: formatTime(expiresAt) };
-  return { id, label, operations, created_at: formatTime(createdAt), ...ends };
+  return { id, label, operations, created_at: formatTime(createdAt), ...ends, parent_id: parentId };
 }
 
 function line({ id, label, operations, expiresAt }: TokenInfo): string {

@@ -2,6 +2,7 @@
 
 import { Argument, type Command, Option } from 'commander';
 import { formatTime } from '../base/clock.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import type { AccountInfo, RoleName } from '../client/account-client.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
 import type { ConnectionFlags } from './command/connection.js';
@@ -66,7 +67,13 @@ export function addUserCommand(program: Command): void {
         const own = asksServer ? (await (await client.accounts()).self()).account?.name || undefined : user;
         const isOwn = name === undefined || name === own;
         const oldPassword = isOwn && own !== undefined ? await readOwnPassword(own) : undefined;
-        await admin.setPassword(name, await readNewPassword(name ?? own ?? 'your account'), oldPassword);
+        const password = await readNewPassword(name ?? own ?? 'your account');
+        await admin.setPassword(name, password, oldPassword).catch((cause: unknown) => {
+          // The server has just accepted the login.
+          if (!asksServer || oldPassword === undefined || errorCode(cause) !== 'unauthenticated') throw cause;
+          const subject = { kind: 'parameter', id: 'old_password' } as const;
+          throw new CairnError('unauthenticated', 'the old password is wrong', { cause, subject });
+        });
       }),
     );
 }

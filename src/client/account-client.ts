@@ -40,6 +40,8 @@ export interface TokenInfo {
   readonly createdAt: number;
   /** Undefined if the token lasts until it is revoked. */
   readonly expiresAt: number | undefined;
+  /** The id of the login or token that it ends with; absent if the token is independent. */
+  readonly parentId?: string;
 }
 
 export interface NewAccount {
@@ -188,5 +190,6 @@ function fromToken(token: Token | undefined): TokenInfo {
     operations: (token?.operations ?? []).map(fromWireOperation),
     createdAt: Number(token?.createdAtMs ?? 0n),
     expiresAt: token?.expiresAtMs === undefined ? undefined : Number(token.expiresAtMs),
+    ...(token?.parentId && { parentId: token.parentId }),
   };
 }

@@ -97,7 +97,7 @@ class OfflineAccounts implements AccountAdmin {
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
     for (const token of await this.parts.book.tokens(required(account))) {
-      yield { ...token, expiresAt: token.expiresAt };
+      yield { ...token, expiresAt: token.expiresAt, ...(token.parent && { parentId: token.parent.id }) };
     }
   }
 

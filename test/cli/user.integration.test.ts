@@ -104,6 +104,20 @@ describe.sequential('cairn user', () => {
     const short = await runCairn(['token', 'create', '--account', 'ci', '--user', 'root'], root);
     const again = { server: server.url, env: { CAIRN_TOKEN: short.stdout.trim() } };
     expect(await runCairn(['get', digest], again)).toMatchObject({ code: 0 });
+    expect((await runCairn(['token', 'create'], again)).stderr).toContain('it ends with the login or token');
+    const listed = lines((await runCairn(['token', 'list', '--json'], again)).stdout).map((line) => JSON.parse(line));
+    const parents = listed.flatMap(({ parent_id }) => parent_id ?? []);
+    expect(parents).toEqual([/^token (\w+)/m.exec(short.stderr)![1]]);
+    const own = await runCairn(['token', 'create', '--user', 'root'], root);
+    const mistyped = {
+      server: server.url,
+      env: { CAIRN_TOKEN: own.stdout, CAIRN_PASSWORD: 'mistyped' },
+      input: 'new password\n',
+    };
+    expect(await runCairn(['user', 'passwd'], mistyped)).toMatchObject({
+      code: 1,
+      stderr: 'cairn: the old password is wrong\n',
+    });
     expect(await rotate()).toMatchObject({ code: 0 });
     expect(await runCairn(['get', digest], again)).toMatchObject({ code: 1 });
     expect((await runCairn(['token', 'list', '--account', 'ci', '--user', 'root'], root)).stdout).toBe('');

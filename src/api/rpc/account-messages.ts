@@ -29,8 +29,14 @@ export function toUserMessage({
   return { username: name, roles: roles.map((role) => wireRoles[role]), email, createdAtMs: BigInt(createdAt) };
 }
 
-export function toTokenMessage({ id, label, operations, createdAt, expiresAt }: LastingToken) {
-  const message = { id, label, operations: toWireOperations(operations), createdAtMs: BigInt(createdAt) };
+export function toTokenMessage({ id, label, operations, createdAt, expiresAt, parent }: LastingToken) {
+  const message = {
+    id,
+    label,
+    parentId: parent?.id ?? '',
+    operations: toWireOperations(operations),
+    createdAtMs: BigInt(createdAt),
+  };
   return expiresAt === undefined ? message : { ...message, expiresAtMs: BigInt(expiresAt) };
 }
 

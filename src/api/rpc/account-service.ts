@@ -143,7 +143,12 @@ async function setPassword(
   // A stolen token must not be enough to take over its account, even that of an admin.
   const isOwnByToken = name === caller.name && caller.session !== undefined;
   if (isOwnByToken || !caller.operations.has('admin')) {
-    if (oldPassword === '') throw new CairnError('unauthenticated', 'the old password is required to set a new one');
+    if (oldPassword === '') {
+      throw new CairnError(
+        'unauthenticated',
+        'the old password is required to set a new one (the command of 0.2.0 sends it with --user)',
+      );
+    }
     await accounts.checkPassword(name, oldPassword, values.get(callerKey).address);
   }
   await accounts.book.setPassword(name, await accounts.hasher.hash(password));

@@ -122,7 +122,7 @@ function messageOf(error: unknown): string {
 
 /** What a person can do about an error on the command line, which the message itself cannot know. */
 function adviceOn(error: unknown, credentialsAdvice: string | undefined): string {
-  const isRefused = error instanceof CairnError && error.code === 'unauthenticated';
+  const isRefused = error instanceof CairnError && error.code === 'unauthenticated' && error.subject === undefined;
   return isRefused && credentialsAdvice !== undefined ? `; ${credentialsAdvice}` : '';
 }
 
