@@ -5,6 +5,7 @@
 import { timingSafeEqual } from 'node:crypto';
 import { basename, join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
+import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import type { FileSystem } from '../../log/file-system.js';
 import { replaceFile } from '../../log/replace-file.js';
@@ -34,10 +35,15 @@ export async function writeSecretFile(fs: FileSystem, path: string, { secret, po
 
 /** `invalid_argument` unless a member has written the file. */
 export async function readSecretFile(fs: FileSystem, path: string): Promise<SecretFile> {
-  const text = `${(await readSmallFile(fs, path)) ?? ''}`;
-  const [, secret, port] = /^\{"secret":"([0-9a-f]{16})","port":(\d+)\}\s*$/.exec(text) ?? [];
-  if (secret !== undefined) return { secret, port: Number(port) };
-  throw new CairnError('invalid_argument', `${path} is missing, or is no copy of raft/${fileName} of a member`);
+  const bytes = await readSmallFile(fs, path);
+  if (bytes === undefined) throw new CairnError('invalid_argument', `${path} does not exist`);
+  try {
+    const { secret, port } = JSON.parse(decodeText(bytes)) as SecretFile;
+    if (/^[0-9a-f]{16}$/.test(secret) && Number.isInteger(port)) return { secret: String(secret), port };
+  } catch {
+    // The error of the parser would quote the file.
+  }
+  throw new CairnError('invalid_argument', `${path} is no copy of raft/${fileName} of a member`);
 }
 
 /** Takes the same time wherever the two differ. */

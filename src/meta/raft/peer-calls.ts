@@ -78,7 +78,13 @@ async function greet(way: PeerWay, address: string, founders: Founders): Promise
   } catch (error) {
     if (!(error instanceof ConnectError) || error.code !== Code.Unauthenticated) return undefined;
     const secret = await localSecret(way.fs, address, error);
-    if (secret === undefined) throw new CairnError('failed_precondition', `${address}: ${error.rawMessage}`);
+    if (secret === undefined) {
+      const reason =
+        way.secret === undefined
+          ? error.rawMessage
+          : 'this node has the secret of another group; check --join-secret-file';
+      throw new CairnError('failed_precondition', `${address}: ${reason}`);
+    }
     return hello({ ...way, secret }, address, founders).catch(() => undefined);
   }
 }

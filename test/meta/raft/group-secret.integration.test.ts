@@ -1,6 +1,6 @@
 // Who gets in at the peer port of a group that has accounts.
 
-import { copyFile, rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
@@ -68,7 +68,8 @@ it("admits a new node that can read a member's secret, and no other", { timeout:
     await enter('same-user');
 
     const [original, copy, wrong] = [first.node.secretPath, join(directory, 'copy'), join(directory, 'wrong')];
-    await copyFile(original, copy);
+    // As an editor may save it.
+    await writeFile(copy, `\uFEFF${JSON.stringify(JSON.parse(await readFile(original, 'utf8')), null, 2)}`, 'utf16le');
     await writeFile(wrong, JSON.stringify({ secret: '0'.repeat(16), port: 1 }));
     const refused = { code: 'failed_precondition', message: expect.stringContaining('--join-secret-file') };
     // The file of another port is not sent, although it has the secret.
@@ -76,7 +77,10 @@ it("admits a new node that can read a member's secret, and no other", { timeout:
     await expect(enter('misled')).rejects.toMatchObject(refused);
     await rm(original);
     await expect(enter('stranger')).rejects.toMatchObject(refused);
-    await expect(enter('guesser', wrong)).rejects.toMatchObject(refused);
+    await expect(enter('guesser', wrong)).rejects.toMatchObject({
+      ...refused,
+      message: expect.stringContaining('another group'),
+    });
     await expect(enter('typo', original)).rejects.toMatchObject({ code: 'invalid_argument' });
     await enter('other-machine', copy);
     expect(first.node.group!.members.map(({ name }) => name).sort()).toEqual(['node-1', 'other-machine', 'same-user']);
