@@ -9,6 +9,7 @@ import type { KeepRule } from '../base/keep-rule.js';
 import type { CairnClient } from '../client/cairn-client.js';
 import type { NamedTree } from '../named-tree/tree-name-rows.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { expandHome } from './command/expand-home.js';
 import { formatPath } from './command/format.js';
 import { addKeepRule, type KeepFlags, keepRuleOf } from './command/keep-options.js';
 import { loadServer } from './command/load-server.js';
@@ -26,7 +27,7 @@ export function addBackupCommand(program: Command): void {
     .description(
       'copy all that a running server has, as it is now; only what the last backup has not; prints it as --list does',
     )
-    .argument('<place>', placeHelp)
+    .argument('<place>', placeHelp, expandHome)
     .option('--list', 'only print "number<tab>time<tab>bytes<tab>host" for every backup there, the newest first')
     .action((place: string, flags: BackupFlags, command: Command) =>
       runCommand(command, async (context) => {

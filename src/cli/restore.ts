@@ -10,6 +10,7 @@ import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { placeHelp, withPlace } from './backup.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { expandHome } from './command/expand-home.js';
 import { count, formatPath } from './command/format.js';
 import { loadServer } from './command/load-server.js';
 
@@ -23,7 +24,7 @@ export function addRestoreCommand(program: Command): void {
     .description(
       'bring back what a backup has: everything, into an empty data directory or an empty server; or single names, as new versions',
     )
-    .argument('<place>', placeHelp)
+    .argument('<place>', placeHelp, expandHome)
     .argument('[name...]', 'of trees and files, which the running server gets; a tree also as docs@3')
     .option(
       '--data <directory>',

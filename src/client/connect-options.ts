@@ -35,7 +35,8 @@ export interface ConnectOptions extends Credentials, Patience {
 
 /** The `authorization` of every call. Throws `invalid_argument` for a name without a password, or with a colon. */
 export function authorizationOf({ token, user, password }: Credentials): string | undefined {
-  if (token !== undefined) return `Bearer ${token}`;
+  // A token that was read from a file ends with a line break.
+  if (token !== undefined) return `Bearer ${token.trim()}`;
   if (user === undefined) return undefined;
   if (password === undefined) throw new CairnError('invalid_argument', `there is no password for ${user}`);
   if (user.includes(':')) throw new CairnError('invalid_argument', 'an account name has no colon');

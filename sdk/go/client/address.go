@@ -25,7 +25,7 @@ func addressOf(text string) (string, error) {
 // authorizationOf is the header that says who calls, or empty.
 func authorizationOf(config Config) (string, error) {
 	if config.Token != "" {
-		return "Bearer " + config.Token, nil
+		return "Bearer " + strings.TrimSpace(config.Token), nil
 	}
 	if config.Username == "" {
 		return "", nil

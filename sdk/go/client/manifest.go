@@ -54,7 +54,7 @@ func foreignContent(contentType string) error {
 }
 
 func damagedManifest() error {
-	return ErrStorage.saying("the server sent a damaged manifest, so the download cannot be checked")
+	return ErrStorage.saying("the server sent a damaged manifest, so the download cannot be checked; if a proxy is in the way, it must pass /blobs on")
 }
 
 // manifestNode has the rows of a node that are still to be read.

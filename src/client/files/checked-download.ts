@@ -28,6 +28,8 @@ export interface CheckDeps {
 
 type Header = (name: string) => string | null | undefined;
 
+const proxyHint = 'if a proxy is in the way, it must pass /blobs on';
+
 /** Asks the server to send a short manifest with the file. */
 export const wantsManifest = { 'cairn-want-manifest': '1' } as const;
 
@@ -61,7 +63,10 @@ export async function openFileCheck(
   const { root, inline } = manifest;
   const checkedNode = (hash: BlobHash, node: Uint8Array): Uint8Array => {
     if (hashesEqual(deps.engine.hash(node), hash)) return node;
-    throw new CairnError('corrupt', `the server sent other bytes than ${formatHash(hash)}, the file's manifest`);
+    throw new CairnError(
+      'corrupt',
+      `the server sent other bytes than ${formatHash(hash)}, the file's manifest; ${proxyHint}`,
+    );
   };
   const rootNode = checkedNode(root, inline === undefined ? await fetchNode(root, deps) : fromBase64(inline));
   const open = async (hash: BlobHash): Promise<BlobHandle> => {
@@ -119,7 +124,12 @@ async function fetchNode(hash: BlobHash, { call, signal }: CheckDeps): Promise<U
   for (let attempt = 1; ; attempt++) {
     const { body } = await call({ method: 'GET', path: `/blobs/${hashHex(hash)}`, isIdempotent: true, signal }).catch(
       (cause: unknown) => {
-        if (errorCode(cause) !== 'not_found') throw cause;
+        if (!(cause instanceof CairnError)) throw cause;
+        if (cause.code !== 'not_found') {
+          throw new CairnError(cause.code, `the file's manifest cannot be read (${proxyHint}): ${cause.message}`, {
+            cause,
+          });
+        }
         const reason = 'was the file deleted, or does a proxy not pass /blobs on?';
         throw new CairnError('corrupt', `the file's manifest ${formatHash(hash)} is missing: ${reason}`, { cause });
       },

@@ -68,7 +68,11 @@ def _address(text: str) -> str:
 def authorization_of(config: ClientConfig) -> dict[str, str]:
     """The header that says who calls, if anybody."""
     if config.token is not None:
-        return {"authorization": f"Bearer {config.token}"}
+        # A token that was read from a file ends with a line break.
+        token = config.token.strip()
+        if not (token.isascii() and token.isprintable()):
+            raise InvalidParameter("the token has characters that no token has")
+        return {"authorization": f"Bearer {token}"}
     if config.username is None:
         return {}
     if config.password is None:

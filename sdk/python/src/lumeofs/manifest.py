@@ -127,5 +127,8 @@ async def _node(calls: Calls, hex_hash: str) -> bytes:
                 raise
 
 
+_PROXY_HINT = "if a proxy is in the way, it must pass /blobs on"
+
+
 def _damaged() -> StorageError:
-    return StorageError("the server sent a damaged manifest, so the download cannot be checked")
+    return StorageError(f"the server sent a damaged manifest, so the download cannot be checked; {_PROXY_HINT}")
