@@ -339,8 +339,8 @@ describe('a batch download', () => {
   it('may be read slowly', async () => {
     const ids = await idsOf(2);
     let length = 0;
-    for await (const { content } of client({ timeoutMilliseconds: 100 }).downloadBatch(ids)) {
-      await new Promise((resolve) => setTimeout(resolve, 300));
+    for await (const { content } of client({ timeoutMilliseconds: 2000 }).downloadBatch(ids)) {
+      await new Promise((resolve) => setTimeout(resolve, 2500));
       length += (await contentOf(content)).length;
     }
     expect(length).toBe(2 * large.length);
