@@ -233,7 +233,11 @@ describeWith('Nix', 'nix', installed('nix'), () => {
     const place = await workspace('nix', { content: 'made' });
     const env = {
       ...{ NIX_STATE_DIR: join(place, 'var'), NIX_STORE_DIR: join(place, 'store'), NIX_LOG_DIR: join(place, 'log') },
-      ...{ NIX_CONF_DIR: place, NIX_CONFIG: 'experimental-features = nix-command\nbuild-users-group =\nsubstituters =', HOME: place },
+      ...{
+        NIX_CONF_DIR: place,
+        NIX_CONFIG: 'experimental-features = nix-command\nbuild-users-group =\nsubstituters =',
+        HOME: place,
+      },
     };
     const nix = async (...args: string[]) => (await tell(place, 'nix', args, env)).trim();
     const cache = `${server.url}/cache/nix`;
