@@ -94,11 +94,14 @@ export function isServerFault(code: ErrorCode): boolean {
 }
 
 /**
- * Translates an error for the wire, and logs it if it is this server's fault. A ConnectError comes from the transport and is
- * returned as it is. Where the status says less than our code, a header carries the code.
+ * Translates an error for the wire, and logs it if it is this server's fault. A ConnectError comes from the transport and
+ * keeps its code. Where the status says less than our code, a header carries the code.
  */
 export function toConnectError(error: unknown, context: ErrorContext): ConnectError {
-  if (error instanceof ConnectError) return error;
+  if (error instanceof ConnectError) {
+    const message = shortened(error.rawMessage);
+    return message === error.rawMessage ? error : new ConnectError(message, error.code, error.metadata);
+  }
   const code = errorCode(error);
   if (isServerFault(code)) {
     context.logger.error({ err: error, code, method: context.method, call: context.callId }, 'call failed');

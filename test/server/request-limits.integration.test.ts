@@ -103,6 +103,14 @@ describe.each([0, 1])('a server with %i workers', (workers) => {
     }
   });
 
+  it.each(['grpc.health.v1.Health/Check', 'grpc.reflection.v1.ServerReflection/ServerReflectionInfo'])(
+    'refuses JSON to %s whose error would quote half of a character',
+    async (method) => {
+      const envelope = envelopeOf(Buffer.from('{"a": 😀}'));
+      expect(await grpcStatus(`/${method}`, envelope, { 'content-type': 'application/grpc+json' })).toMatch(/^3 /);
+    },
+  );
+
   it.each([
     {
       name: 'health watches',

@@ -9,6 +9,7 @@ import {
   universalRequestFromNodeRequest,
   universalResponseToNodeResponse,
 } from '@connectrpc/connect-node';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
@@ -20,6 +21,7 @@ import type { NodeRequest, NodeResponse, RequestListener } from '../port/request
 import { refusalOf } from './call-ending.js';
 import { callInterceptor } from './call-interceptor.js';
 import { callRecorder } from './call-recorder.js';
+import { callRefusal } from './call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call-state.js';
 import { withPlainMessage } from './grpc-message.js';
 import type { Lane } from './lane/lane.js';
@@ -164,6 +166,16 @@ async function answer(
     if (received.signal.aborted || response.headersSent) {
       // The caller is gone, or sees a response that ends in its middle.
       response.destroy();
+      return;
+    }
+    // Connect cannot encode its own error about a JSON message if that quotes half of a surrogate pair.
+    const invalid = new CairnError('invalid_argument', 'the message is no valid JSON for this method');
+    const refusal =
+      error instanceof URIError && callRefusal(handler.requestPath, request.headers['content-type'], invalid);
+    if (refusal) {
+      call.code = invalid.code;
+      response.addTrailers({ ...refusal.trailers });
+      response.writeHead(refusal.status, { 'content-type': refusal.contentType }).end(refusal.body);
       return;
     }
     parts.logger.error({ err: error, method: call.method, call: call.id }, 'call failed outside its handler');

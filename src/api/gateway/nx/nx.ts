@@ -59,11 +59,11 @@ async function toldAs(
   try {
     return await answer();
   } catch (error) {
-    // A condition or a range has failed. Nx sends neither, and the server is not at fault.
+    // Nx sends neither ranges nor conditions, and the server is not at fault when one fails.
     if (error instanceof Refusal) throw error;
     const actual = errorCode(error);
     if ([code, 'already_exists', 'canceled', ...toldAsTheyAre].includes(actual)) throw error;
-    exchange.fault = error;
+    if (actual !== 'failed_precondition') exchange.fault = error;
     throw new Refusal(new CairnError(code, `the cache cannot serve this now: ${actual}`), {}, status);
   }
 }

@@ -22,10 +22,12 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
   },
 );
 
-it("does not take a request's failed condition for a fault of the server", async () => {
-  const refusal = new Refusal(new CairnError('failed_precondition', 'another tag'), {});
-  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(refusal) } } as unknown as GatewayParts)[0]!;
+it.each([
+  { name: 'condition', error: new CairnError('failed_precondition', 'another tag') },
+  { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
+])('does not take a failed $name for a fault of the server', async ({ error }) => {
+  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(error) } } as unknown as GatewayParts)[0]!;
   const exchange = {} as Exchange;
-  await expect(methods.PUT!.handle(exchange, '123')).rejects.toBe(refusal);
+  await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
   expect(exchange.fault).toBeUndefined();
 });
