@@ -40,6 +40,7 @@ const memoryMebibytesMax = 768;
 const briefMilliseconds = 30;
 const requestsInRound = 24;
 const methods = services.flatMap((service) => service.methods);
+/** A token once the server runs: the fuzzed logins fail, and use up the password attempts of this address. */
 const root = { authorization: basic('root') };
 
 let directory: string;
@@ -62,12 +63,17 @@ function addAdmin(username: string, headers = root): Promise<unknown> {
   return post('/cairn.v1.AccountService/CreateUser', { username, password, roles: ['ROLE_ADMIN'] }, headers);
 }
 
+async function createToken(username: string): Promise<string> {
+  return (await post<{ accessToken: string }>('/cairn.v1.AccountService/CreateToken', { username })).accessToken;
+}
+
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-fuzz-'));
   const args = ['--data', directory, '--workers', '2', '--gateway', 'all', '--durability', 'memory'];
   server = await startCairnServer([...args, '--cors-origin', 'http://app.example'], { ownProcess: true });
   port = Number(new URL(server.url).port);
   await addAdmin('root', {} as typeof root);
+  root.authorization = `Bearer ${await createToken('root')}`;
   const { digest } = await post<{ digest: string }>('/blobs', untouched.bytes);
   untouched.path = `/blobs/${digest.replace('blake3:', '')}`;
 });
@@ -105,7 +111,9 @@ async function withFixtures(round: (fixtures: Fixtures) => Promise<unknown>): Pr
 /** Their number is limited, so a long run would be refused new ones. */
 async function removeUploads(): Promise<void> {
   const listed = await fetch(`${server.url}/api/v1/uploads`, { headers: root });
-  const { data } = (await listed.json()) as { data: { uploads: { upload_id: string }[] } };
+  const text = await listed.text();
+  expect(listed.ok, text).toBe(true);
+  const { data } = JSON.parse(text) as { data: { uploads: { upload_id: string }[] } };
   for (const { upload_id } of data.uploads) {
     await (await fetch(`${server.url}/api/v1/uploads/${upload_id}`, { method: 'DELETE', headers: root })).text();
   }
@@ -214,11 +222,7 @@ async function send(random: SeededRandom, request: Request, authorization: strin
 async function withAdmin(round: (token: string) => Promise<unknown>): Promise<void> {
   const username = `admin-${++adminsCount}`;
   await addAdmin(username);
-  const { accessToken } = await post<{ accessToken: string }>('/cairn.v1.AccountService/CreateToken', {
-    username,
-    label: 'fuzz',
-  });
-  await round(accessToken);
+  await round(await createToken(username));
   await post('/cairn.v1.AccountService/DeleteUser', { username });
 }
 
@@ -246,8 +250,8 @@ itSurvives('HTTP routes', 12, (random, fixtures, token, turn) => {
 
 itSurvives('RPCs', 20, (random, fixtures, token, turn) => {
   const method = methods[turn % methods.length]!;
-  // These would rightly delete the accounts, or end the tokens of the round.
-  const isRefused = method.name === 'CommitTxn' || (method.name === 'RotateSigningKey' && random.chance(0.9));
+  // These would rightly delete the accounts, or end all tokens.
+  const isRefused = method.name === 'CommitTxn' || method.name === 'RotateSigningKey';
   const request = rpcRequest(random, fixtures, method);
   return send(random, mutated(random, request), `Bearer ${isRefused ? 'none' : token}`);
 });
