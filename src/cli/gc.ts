@@ -7,18 +7,27 @@ import { formatBytes } from './command/format.js';
 
 interface GcFlags {
   readonly trustMetadata?: boolean;
+  readonly evictUnclassified?: boolean;
 }
 
 export function addGcCommand(program: Command): void {
   addSharedOptions(program.command('gc'))
     .description('delete chunks of files that no file needs any more, now; the server does it by itself, slowly')
     .option('--trust-metadata', 'also when the metadata was restored from a backup, or replaced')
+    .option(
+      '--evict-unclassified',
+      'let a cache evict what 0.2.0 stored under a SHA-256, also git-lfs objects not pushed since',
+    )
     .action((flags: GcFlags, command: Command) => runCommand(command, (context) => gc(context, flags)));
 }
 
-async function gc({ client, signal, json, output }: CommandContext, { trustMetadata }: GcFlags): Promise<void> {
+async function gc(
+  { client, signal, json, output }: CommandContext,
+  { trustMetadata, evictUnclassified }: GcFlags,
+): Promise<void> {
   let collected: CollectedParts = { blobs: 0, bytes: 0 };
-  for await (const step of (await client.retention()).collect({ trustMetadata, signal })) collected = step;
+  for await (const step of (await client.retention()).collect({ trustMetadata, evictUnclassified, signal }))
+    collected = step;
   const { blobs, bytes } = collected;
   output.line(
     json ? JSON.stringify(collected) : `deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`,

@@ -30,6 +30,8 @@ export interface CollectedParts {
 export interface CollectPartsOptions {
   /** Goes by the present metadata even if the store has seen another before, or the same with later changes. */
   readonly trustMetadata?: boolean | undefined;
+  /** From now on a cache may evict the blobs that 0.2.0 stored under their SHA-256, unless a root needs them. */
+  readonly evictUnclassified?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -64,7 +66,7 @@ export interface NotedName {
 
 /** What a file, a named tree or a numbered file costs with all its versions, or what a stream or the pins of a name do. */
 export interface NameUsage {
-  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream';
+  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
   readonly name: string;
   /** Of all blobs that it reaches, each counted once. */
   readonly bytes: number;
@@ -112,8 +114,15 @@ export class RetentionClient {
    * Deletes all parts that nothing needs. Yields how much was deleted so far, and in the end how much it was.
    * `failed_precondition` when the server cannot find out what is needed.
    */
-  async *collect({ trustMetadata = false, signal }: CollectPartsOptions = {}): AsyncGenerator<CollectedParts> {
-    const collecting = streamed((options) => this.#service.collectParts({ trustMetadata }, options), signal);
+  async *collect({
+    trustMetadata = false,
+    evictUnclassified = false,
+    signal,
+  }: CollectPartsOptions = {}): AsyncGenerator<CollectedParts> {
+    const collecting = streamed(
+      (options) => this.#service.collectParts({ trustMetadata, evictUnclassified }, options),
+      signal,
+    );
     for await (const { blobCount, blobBytes } of collecting) {
       yield { blobs: Number(blobCount), bytes: Number(blobBytes) };
     }
@@ -185,6 +194,7 @@ const nameKinds: Readonly<Record<Kind, NameUsage['kind']>> = {
   [Kind.PIN]: 'pin',
   [Kind.BLOCKS]: 'blocks',
   [Kind.STREAM]: 'stream',
+  [Kind.LFS]: 'lfs',
 };
 
 const kinds: Readonly<Record<PinnedKind, Pin['kind']>> = {

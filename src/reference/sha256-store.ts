@@ -21,7 +21,7 @@ import { Interruptible, interruptible } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import type { Note, NoteStore } from '../base/note-store.js';
 import { digestBlob } from '../blake3/hasher.js';
-import { decodeTarget, encodeTarget } from './target.js';
+import { decodeTarget, encodeAlias } from './target.js';
 
 export interface Sha256StoreParts {
   readonly store: NamedBlobs;
@@ -35,17 +35,8 @@ const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca49
 export class Sha256Store implements NamedBlobs {
   constructor(private readonly parts: Sha256StoreParts) {}
 
-  /** The blobs that had these names once. They may be gone. */
-  async #find(hashes: readonly BlobHash[]): Promise<(Digest | undefined)[]> {
-    const notes = await this.parts.notes.read(hashes);
-    return notes.map((note, index) => {
-      if (note !== undefined) return decodeTarget(note);
-      return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
-    });
-  }
-
   async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    const blobs = await this.#find(hashes);
+    const blobs = await findAliased(this.parts.notes, hashes);
     const known = blobs.filter((blob) => blob !== undefined);
     const stats = await this.parts.store.stat(
       known.map(({ hash }) => hash),
@@ -56,7 +47,7 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const [blob] = await this.#find([hash]);
+    const [blob] = await findAliased(this.parts.notes, [hash]);
     const handle = blob && (await this.parts.store.open(blob.hash));
     return (
       handle && {
@@ -108,7 +99,9 @@ export class Sha256Store implements NamedBlobs {
       });
       waiting.abort();
       // Also if it is there already: whoever sends the same bytes waits for it.
-      await notes.write([{ key: expect.hash, bytes: encodeTarget(digest) }]);
+      // An alias of 0.2.0 stays as it is, since it keeps the blob from being evicted.
+      const [known] = await notes.read([expect.hash]);
+      await notes.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
       return { ...result, digest: toDigest(expect.hash, digest.size) };
     } catch (error) {
       if (overtakenBy === undefined) throw error;
@@ -125,7 +118,7 @@ export class Sha256Store implements NamedBlobs {
     const good = blobs.filter((_, index) => refused[index] === undefined);
     const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));
     const names = good
-      .map(({ digest }, index): Note => ({ key: digest.hash, bytes: encodeTarget(named[index]!.digest) }))
+      .map(({ digest }, index): Note => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptyHash));
     // Together, so that they wait for the disk once.
     const [answers] = await Promise.all([store.writeMany(named, options), notes.keep(names)]);
@@ -138,6 +131,14 @@ export class Sha256Store implements NamedBlobs {
       return answer instanceof CairnError ? answer : { ...answer, digest: blobs[index]!.digest };
     });
   }
+}
+
+/** The blobs that these SHA-256 hashes name. They may be gone. */
+export async function findAliased(notes: NoteStore, hashes: readonly BlobHash[]): Promise<(Digest | undefined)[]> {
+  return (await notes.read(hashes)).map((note, index) => {
+    if (note !== undefined) return decodeTarget(note);
+    return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
+  });
 }
 
 /** The name of these bytes here. */

@@ -15,6 +15,7 @@ import { limits } from '../base/limits.js';
 import type { Quota } from '../base/quota.js';
 import type { Random } from '../base/random.js';
 import type { Collected } from './collector.js';
+import type { HashSet } from './hash-set.js';
 import type { Promises } from './promises.js';
 import type { RetainingStore } from './retaining-store.js';
 
@@ -49,7 +50,13 @@ export interface EvictorParts {
 interface Stores {
   readonly store: EvictedStore;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
+  /** Called before each round. Returns blobs that stay although no root needs them, and fails if nothing may be evicted. */
+  protectedBlobs?(): Promise<ProtectedBlobs>;
+  /** Says what else than leases fills the cache, and what the operator can do; undefined if nothing is known to. */
+  obstacle?(): string | undefined;
 }
+
+type ProtectedBlobs = Pick<HashSet, 'has'>;
 
 export class Evictor implements Quota {
   readonly bytesMax: number;
@@ -127,7 +134,8 @@ export class Evictor implements Quota {
     }
     const seconds = Math.max(1, this.#hopelessUntil - this.#parts.promises.now);
     const message = `the cache is full of blobs that were promised to stay: try again in ${seconds} s`;
-    return new CairnError('no_space', message);
+    const obstacle = this.#stores?.obstacle?.();
+    return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
   }
 
   #hasRoom(bytes: number): boolean {
@@ -149,9 +157,10 @@ export class Evictor implements Quota {
     const { store } = stores;
     const { promises, onEvicted } = this.#parts;
     if (!this.#isLow(store)) {
-      const first = await this.#evictUntil(stores, await this.#estimateEnd(store));
+      const kept = await stores.protectedBlobs?.();
+      const first = await this.#evictUntil(stores, kept, await this.#estimateEnd(store));
       // The sample may have misled.
-      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, promises.now);
+      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, kept, promises.now);
       const evicted = { blobs: first.blobs + rest.blobs, bytes: first.bytes + rest.bytes };
       if (evicted.blobs > 0) onEvicted(evicted);
       if (!this.#isLow(store)) this.#hopelessUntil = promises.now + limits.evictionPauseSeconds;
@@ -183,13 +192,13 @@ export class Evictor implements Quota {
   }
 
   /** Evicts what was promised until then or less, once around the store, or until that has room enough. */
-  async #evictUntil({ store, retaining }: Stores, end: number): Promise<Collected> {
+  async #evictUntil({ store, retaining }: Stores, kept: ProtectedBlobs | undefined, end: number): Promise<Collected> {
     const start = this.#cursor;
     let { blobs, bytes } = nothing;
     let isSecondHalf = start === undefined;
     for (;;) {
       const page = await store.list({ after: this.#cursor, limit: limits.collectedAtOnceCountMax });
-      const old = page.filter(({ hash }) => this.#parts.promises.endOf(hash) <= end);
+      const old = page.filter(({ hash }) => this.#parts.promises.endOf(hash) <= end && !kept?.has(hash));
       const hashes = old.map(({ hash }) => hash);
       const cause = { unusedSeconds: this.#parts.promises.now - end };
       const gone = new Set(

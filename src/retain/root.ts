@@ -19,7 +19,7 @@ export interface RootKind {
 
 /** A name that people have given: all its roots lie one after the other. */
 export interface Holder {
-  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream';
+  readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
   /** The same for all roots of the name. */
   readonly id: string;
   name(): Promise<string>;

@@ -8,6 +8,8 @@ import { CairnError } from '../base/errors.js';
 import type { ListedNotes, NoteStore } from '../base/note-store.js';
 import type { Random } from '../base/random.js';
 import { LocalStore } from '../cas/local-store.js';
+import type { KvStore } from '../meta/kv.js';
+import { LfsObjects } from '../reference/lfs-objects.js';
 import { References, type ReferencesParts } from '../reference/references.js';
 import { Sha256Store, type Sha256StoreParts } from '../reference/sha256-store.js';
 import { dropStaleAlone, StaleNotes } from '../reference/stale-notes.js';
@@ -20,6 +22,7 @@ export interface GatewaysParts extends Pick<ReferencesParts, 'isShared' | 'reten
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
+  readonly kv: KvStore;
   /** This server's own, or those of its bucket. */
   readonly own: LocalStore | { readonly notes: ListedNotes };
   /** Undefined where other servers keep nothing for this one. */
@@ -37,18 +40,13 @@ export interface Gateways {
 }
 
 /** `failed_precondition` for gateways that could not keep what they are given. */
-export function refuseGateways({ gateways, cache, store }: ServerConfig): void {
+export function refuseGateways({ gateways, store }: ServerConfig): void {
   if (gateways.length === 0) return;
   if (store !== undefined) {
     throw new CairnError(
       'failed_precondition',
       'gateways keep notes beside the blobs: the store that was given has none',
     );
-  }
-  if (gateways.includes('lfs') && cache !== undefined) {
-    const message =
-      'a cache lets go of what is not used, and git-lfs has no other copy: --gateway lfs excludes --max-size';
-    throw new CairnError('failed_precondition', message);
   }
 }
 
@@ -74,6 +72,7 @@ export function composeGateways(parts: GatewaysParts): Gateways {
   const gatewayParts: GatewayParts = {
     ...gatewayReading({ store, notes, durability: config.durability, countLookup }),
     references: new References({ notes, store, retention, isShared, clock }),
+    lfsObjects: new LfsObjects({ notes, store, retention, kv: parts.kv }),
     random,
     isEncrypted: config.tls !== undefined,
   };

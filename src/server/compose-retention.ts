@@ -3,11 +3,13 @@
 
 import type { RetentionParts as RetentionCalls } from '../api/rpc/retention-service.js';
 import type { BlobStore } from '../base/blob-store.js';
+import type { BlobHash } from '../base/digest.js';
 import { GatheringStore } from '../base/gathering-store.js';
 import { BucketStore } from '../bucket/bucket-store.js';
 import { LocalStore } from '../cas/local-store.js';
 import { Pins } from '../pin/pins.js';
 import { ReferencedBlobs, withReferences } from '../reference/referenced-blobs.js';
+import { UnclassifiedBlobs } from '../reference/unclassified-blobs.js';
 import { NeededBlobs } from '../retain/needed-blobs.js';
 import { PartHolds } from '../retain/part-holds.js';
 import { RetainingStore } from '../retain/retaining-store.js';
@@ -43,6 +45,9 @@ export interface RetentionComposition {
   readonly calls: RetentionCalls;
 }
 
+const unclassifiedAdvice =
+  'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and stay until `cairn gc --evict-unclassified`';
+
 /** Whether there are notes beside the blobs. A store that the caller has handed in has none. */
 export function hasNotes(store: BlobStore): store is LocalStore | BucketStore {
   return store instanceof LocalStore || store instanceof BucketStore;
@@ -62,9 +67,23 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
     ...{ store: promising(blobs, numbers), needed, holds, clock, kv, shared },
     onLetGo: letGo,
   });
+  const listNotes: RetentionCalls['listNotes'] = async (after, limit) => {
+    if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
+    return hasNotes(own) && own.notes.count > 0 ? own.notes.list(after, limit) : [];
+  };
+  const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.promises.seconds ?? 0 });
+  const whatNeeds = async (blob: BlobHash) => {
+    const root = await retaining.whatNeeds(blob);
+    if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
+    return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
+  };
   // What the last process has promised is known before anything is collected.
   if (cache !== undefined && hasNotes(own)) {
-    await cache.start({ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining });
+    await cache.start({
+      ...{ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining },
+      protectedBlobs: () => unclassified.find(),
+      obstacle: () => (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
+    });
     closers.add(() => cache.close());
   }
   const collector = await composeCollector({
@@ -82,11 +101,7 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       collector,
       pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
       usage: new UsageMeter({ kv, store: blobs, kinds }),
-      whatNeeds: (blob) => retaining.whatNeeds(blob),
-      async listNotes(after, limit) {
-        if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
-        return hasNotes(own) && own.notes.count > 0 ? own.notes.list(after, limit) : [];
-      },
+      ...{ whatNeeds, listNotes, unclassified },
       async beginHold(ofAll) {
         const ends = [holds.begin(ofAll), await copies?.shareHold()];
         return () => {

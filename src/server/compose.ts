@@ -164,7 +164,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
   // What clients and other nodes talk to.
   const gateways = hasNotes(own)
     ? composeGateways({
-        ...{ ...common, own, copies, store, retention: retaining, isShared },
+        ...{ ...common, own, copies, store, kv, retention: retaining, isShared },
         countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
       })
     : undefined;

@@ -3,6 +3,7 @@
 import type { NamedBlobs } from '../../base/blob-store.js';
 import type { NoteStore } from '../../base/note-store.js';
 import type { Random } from '../../base/random.js';
+import type { LfsObjects } from '../../reference/lfs-objects.js';
 import type { References } from '../../reference/references.js';
 
 /** What every thread has. */
@@ -19,6 +20,7 @@ export interface GatewayReading {
 
 export interface GatewayParts extends GatewayReading {
   readonly references: References;
+  readonly lfsObjects: LfsObjects;
   readonly random: Random;
   /** Whether this server speaks TLS. */
   readonly isEncrypted: boolean;

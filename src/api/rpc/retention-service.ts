@@ -9,6 +9,7 @@ import {
   type RetentionService,
 } from '../../gen/cairn/v1/retention_service_pb.js';
 import type { Pins } from '../../pin/pins.js';
+import type { UnclassifiedBlobs } from '../../reference/unclassified-blobs.js';
 import type { Collected, Collector } from '../../retain/collector.js';
 import type { NameUsage, UsageMeter } from '../../retain/usage.js';
 import { authorize } from '../auth/principal.js';
@@ -25,6 +26,7 @@ export interface RetentionParts extends Pick<HoldPartsParts, 'beginHold'> {
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
   readonly usage: Pick<UsageMeter, 'measure'>;
   readonly collector: Pick<Collector, 'collectAll'>;
+  readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** In words; undefined for a blob that nothing needs. */
   whatNeeds(blob: BlobHash): Promise<string | undefined>;
 }
@@ -43,7 +45,8 @@ export function retentionService(parts: RetentionServiceParts): ServiceImpl<type
       yield* holdParts(parts, signal, all);
     },
     extendLease: (request, { signal }) => findMissing(parts, request, signal),
-    async *collectParts({ trustMetadata }, { signal }) {
+    async *collectParts({ trustMetadata, evictUnclassified }, { signal }) {
+      if (evictUnclassified) await parts.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
@@ -80,7 +83,14 @@ export function retentionService(parts: RetentionServiceParts): ServiceImpl<type
   };
 }
 
-const kinds = { file: Kind.FILE, tree: Kind.TREE, pin: Kind.PIN, blocks: Kind.BLOCKS, stream: Kind.STREAM };
+const kinds = {
+  file: Kind.FILE,
+  tree: Kind.TREE,
+  pin: Kind.PIN,
+  blocks: Kind.BLOCKS,
+  stream: Kind.STREAM,
+  lfs: Kind.LFS,
+};
 
 function nameMessage({ kind, name, bytes, aloneBytes }: NameUsage) {
   return { kind: kinds[kind], name, blobBytes: BigInt(bytes), aloneBytes: BigInt(aloneBytes) };

@@ -37,4 +37,8 @@ export const gatewayLimits = {
   remoteOutputsCountMax: 1_000_000,
   /** Objects of one question of git-lfs. */
   lfsObjectsCountMax: 1000,
+  /** Rows of such objects that are read concurrently. */
+  lfsLookupsCountMax: 32,
+  /** A cache waits at least so many times the duration of a scan of all aliases before it scans them again. */
+  aliasScanPauseFactorMin: 16,
 } as const;

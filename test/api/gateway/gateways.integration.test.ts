@@ -187,12 +187,6 @@ it('counts hits and misses by namespace', async () => {
   expect(text).toContain('cairn_key_lookups_total{namespace="http/counted",outcome="miss"} 1');
 });
 
-it('refuses to keep what it would lose', async () => {
-  const cache = { bytesMax: 2 ** 30, keepSeconds: 60 };
-  const starting = serve(undefined, { data: join(data, 'none'), cache, gateways: ['lfs'] });
-  await expect(starting).rejects.toMatchObject({ code: 'failed_precondition' });
-});
-
 it('keeps keys in a bucket, and blobs that they need', async () => {
   const other = await mkdtemp(join(tmpdir(), 'cairn-gateways-'));
   const objects = new Map<string, Uint8Array>();

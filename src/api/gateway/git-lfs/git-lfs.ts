@@ -1,16 +1,19 @@
 // The gateway `lfs`: a server of git-lfs, whose objects are blobs named by their SHA-256. What was pushed has no other copy, so
-// this gateway is refused on a cache.
+// each object is recorded as a root before the push is acknowledged.
 //
 // | request | does |
 // |---|---|
 // | POST `/lfs/REPOSITORY/objects/batch` | says where to send or fetch objects; those that are here already need not be sent |
 // | GET, HEAD, PUT `/lfs/REPOSITORY/objects/SHA256` | moves one; a download that broke off goes on by `Range` |
+// | DELETE `/lfs/REPOSITORY/objects/SHA256` | removes the root, so that the blob can be deleted or evicted |
 // | POST `/lfs/REPOSITORY/locks/verify` | says that nobody has locked a file |
 
 import { Type } from '@sinclair/typebox';
-import { parseHash, toDigest } from '../../../base/digest.js';
-import { CairnError } from '../../../base/errors.js';
+import { allDone } from '../../../base/all-done.js';
+import { type BlobHash, parseHash, toDigest } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { Places } from '../../../base/places.js';
 import { type Answer, jsonAnswer } from '../../http/answer.js';
 import type { Exchange } from '../../http/exchange.js';
 import type { Route } from '../../http/router.js';
@@ -33,17 +36,28 @@ export function gitLfsRoutes(parts: GatewayParts): Route[] {
   return [
     {
       path: '/lfs/{repository...}/objects/batch',
-      methods: { POST: { need: 'read', handle: (exchange) => answerBatch(parts, exchange) } },
+      methods: { POST: { need: 'read', handle: (exchange, repository) => answerBatch(parts, exchange, repository) } },
     },
     {
       path: '/lfs/{repository...}/objects/{oid}',
       methods: {
-        GET: { need: 'read', handle: (exchange, _repository, oid) => readSha256(parts, exchange, parseHash(oid)) },
+        GET: {
+          need: 'read',
+          handle: (exchange, repository, oid) => readObject(parts, exchange, repository, parseHash(oid)),
+        },
         PUT: {
           need: 'write',
-          async handle(exchange, _repository, oid) {
+          async handle(exchange, repository, oid) {
             await writeSha256(parts, exchange, parseHash(oid));
+            await parts.lfsObjects.add(repository, parseHash(oid));
             return { status: 200, headers: {} };
+          },
+        },
+        DELETE: {
+          need: 'delete',
+          async handle(_exchange, repository, oid) {
+            if (await parts.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };
+            throw new CairnError('not_found', 'the repository has no such object');
           },
         },
       },
@@ -55,19 +69,43 @@ export function gitLfsRoutes(parts: GatewayParts): Route[] {
   ];
 }
 
-async function answerBatch({ sha256, isEncrypted }: GatewayParts, exchange: Exchange): Promise<Answer> {
+async function readObject(parts: GatewayParts, exchange: Exchange, repository: string, oid: BlobHash): Promise<Answer> {
+  try {
+    return await readSha256(parts, exchange, oid);
+  } catch (error) {
+    if (errorCode(error) !== 'not_found' || !(await parts.lfsObjects.repairAlias(repository, oid))) throw error;
+    return readSha256(parts, exchange, oid);
+  }
+}
+
+/** The size of each object that can be downloaded, or that need not be uploaded; undefined for the others. */
+async function sizesOf(
+  { sha256, lfsObjects }: GatewayParts,
+  repository: string,
+  operation: 'upload' | 'download',
+  oids: readonly BlobHash[],
+): Promise<(number | undefined)[]> {
+  const stats = await sha256.stat(oids, { kept: true });
+  const lookups = new Places(limits.lfsLookupsCountMax);
+  const sizeOf = async (oid: BlobHash, size: number | undefined) => {
+    // Bytes that another client has stored may be evicted. Only an upload, which needs the right to write, records the object.
+    if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
+    if (size !== undefined || !(await lfsObjects.repairAlias(repository, oid))) return size;
+    return (await sha256.stat([oid], { kept: true }))[0]?.size;
+  };
+  return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
+}
+
+async function answerBatch(parts: GatewayParts, exchange: Exchange, repository: string): Promise<Answer> {
   const { operation, objects, hash_algo: algorithm = 'sha256' } = await readJson(exchange, Batch, jsonType);
   if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'objects are named by their SHA-256 here');
-  const digests = objects.map(({ oid, size }) => toDigest(parseHash(oid), size));
-  const stats = await sha256.stat(
-    digests.map(({ hash }) => hash),
-    { kept: true },
-  );
-  const objectsUrl = `${baseUrl(exchange, isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
+  const oids = objects.map(({ oid, size }) => toDigest(parseHash(oid), size).hash);
+  const sizes = await sizesOf(parts, repository, operation, oids);
+  const objectsUrl = `${baseUrl(exchange, parts.isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
   const authorization = exchange.header('authorization');
   const header = authorization === undefined ? {} : { header: { authorization } };
   const described = objects.map((object, index) => {
-    const isHere = stats[index]?.size === object.size;
+    const isHere = sizes[index] === object.size;
     if (isHere && operation === 'upload') return object;
     if (!isHere && operation === 'download') return { ...object, error: { code: 404, message: 'it is not here' } };
     return { ...object, authenticated: true, actions: { [operation]: { href: objectsUrl + object.oid, ...header } } };

@@ -51,7 +51,7 @@ export async function getActionResult(
 
 /** Results may be large, and have fields that this program does not know: they are kept as they come. */
 export async function updateActionResult(
-  parts: GatewayParts,
+  parts: GatewayReading & Pick<GatewayParts, 'references'>,
   request: UpdateActionResultRequest,
 ): Promise<ActionResult> {
   const name = nameOf(request);
