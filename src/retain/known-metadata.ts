@@ -29,6 +29,9 @@ export class MetadataWitness {
   readonly #kv: Pick<KvStore, 'range'>;
   readonly #id: string;
   readonly #place: KnownMetadataPlace;
+  #refusal: CairnError | undefined;
+  #isRefusalRecorded = false;
+  #trustCount = 0;
 
   constructor(parts: { readonly kv: Pick<KvStore, 'range'>; readonly id: string; readonly place: KnownMetadataPlace }) {
     this.#kv = parts.kv;
@@ -36,22 +39,51 @@ export class MetadataWitness {
     this.#place = parts.place;
   }
 
-  /** Fails with `failed_precondition` for other metadata than the last time, or older; and from then on until `trust` is called. */
+  /** Why the metadata is not trusted, as of the last `check` or `verify`; undefined if it is. */
+  get refusal(): CairnError | undefined {
+    return this.#refusal;
+  }
+
+  /** Like `verify`, and records the outcome durably. One call at a time. */
   async check(): Promise<void> {
+    const { knownId, revision } = await this.#compare();
+    if (this.#refusal === undefined) return this.#place.write({ id: this.#id, revision }, true);
+    // Older metadata grows, and would in time look like that which was here before.
+    await this.#place.write({ id: knownId, revision: Number.MAX_SAFE_INTEGER });
+    this.#isRefusalRecorded = true;
+    throw this.#refusal;
+  }
+
+  /**
+   * Fails with `failed_precondition` for other metadata than the last time, or older; and from then on until `trust` is called. Writes
+   * nothing, so it works on a full disk.
+   */
+  async verify(): Promise<void> {
+    await this.#compare();
+    if (this.#refusal !== undefined) throw this.#refusal;
+  }
+
+  async #compare(): Promise<{ readonly knownId: string; readonly revision: number }> {
+    const trustCount = this.#trustCount;
     const known = await this.#place.read();
     const revision = await currentRevision(this.#kv);
+    if (trustCount !== this.#trustCount) return this.#compare();
     if (known !== undefined && (known.id !== this.#id || revision < known.revision)) {
-      // Older metadata grows, and would in time look like that which was here before.
-      await this.#place.write({ id: known.id, revision: Number.MAX_SAFE_INTEGER });
       const what = known.id === this.#id ? 'is older than what was here before' : `is not that of ${known.id}`;
-      const message = `nothing is collected: the metadata ${what}, so it may not name all that is needed. \`cairn gc --trust-metadata\` collects all the same`;
-      throw new CairnError('failed_precondition', message);
+      const message = `nothing is collected or evicted: the metadata ${what}, so it may not name all that is needed. Put the right metadata back if it exists, then run \`cairn gc --trust-metadata\``;
+      this.#refusal = new CairnError('failed_precondition', message);
+      this.#isRefusalRecorded = known.revision === Number.MAX_SAFE_INTEGER;
+    } else if (this.#isRefusalRecorded) {
+      // Another node that shares the record was told to trust the metadata.
+      this.#refusal = undefined;
     }
-    await this.#place.write({ id: this.#id, revision }, true);
+    return { knownId: known?.id ?? this.#id, revision };
   }
 
   /** From now on this is the metadata that counts. */
   async trust(): Promise<void> {
     await this.#place.write({ id: this.#id, revision: await currentRevision(this.#kv) });
+    this.#refusal = undefined;
+    this.#trustCount++;
   }
 }

@@ -76,6 +76,8 @@ export interface RetainingStoreParts {
   readonly shared?: (() => SharedBlobs | undefined) | undefined;
   /** Knows the parts that clients hold; undefined where they cannot. */
   readonly holds?: Pick<PartHolds, 'isHeld'> | undefined;
+  /** Why the metadata may lack roots, if it may. Then only forced deletions are done. */
+  readonly distrust?: (() => CairnError | undefined) | undefined;
   /** Called with what needed parts until now. */
   readonly onLetGo?: ((need: Need) => void) | undefined;
 }
@@ -91,7 +93,8 @@ export class RetainingStore extends ForwardingStore implements Retention {
   readonly #deletions: OrderedDeletions;
   #sweep: Sweep | undefined;
 
-  constructor({ store, needed, clock, kv, holds, shared = () => undefined, onLetGo = () => {} }: RetainingStoreParts) {
+  constructor(parts: RetainingStoreParts) {
+    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onLetGo = () => {} } = parts;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
     this.#turns = new RootTurns(this.#epoch, (spared) => this.letGo(needOf(spared)));
@@ -99,7 +102,19 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#isHeldByClient = holds && ((part) => holds.isHeld(part));
     this.#onLetGo = onLetGo;
     this.#needed = needed;
-    this.#deletions = new OrderedDeletions({ store, needed, clock, shared, turns: this.#turns, epoch: this.#epoch });
+    const find: NeededBlobs['find'] = async (blobs) => {
+      const refusal = blobs.length > 0 ? distrust?.() : undefined;
+      if (refusal !== undefined) throw refusal;
+      return needed.find(blobs);
+    };
+    this.#deletions = new OrderedDeletions({
+      store,
+      needed: { find },
+      clock,
+      shared,
+      turns: this.#turns,
+      epoch: this.#epoch,
+    });
   }
 
   get deletedCount(): number {

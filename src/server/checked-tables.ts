@@ -23,7 +23,7 @@ export class CheckedTables {
     this.#parts = parts;
   }
 
-  /** Throws `corrupt` if a table is damaged. Awaits `rest` after each that was read. One call at a time. */
+  /** Throws `corrupt` if a table is damaged. Awaits `rest` after each that was read. Concurrent calls may read a table twice. */
   async refuseDamaged(rest: () => Promise<void>): Promise<void> {
     const { clock, directories } = this.#parts;
     const checkedAt = new Map<string, number>();

@@ -1,6 +1,7 @@
 // Puts together what collects the parts that nothing needs any more.
 
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../base/background-time.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
@@ -8,7 +9,7 @@ import type { Random } from '../base/random.js';
 import { ensureClusterId } from '../cluster/cluster-id.js';
 import { nodeFileSystem } from '../log/node-file-system.js';
 import type { KvStore } from '../meta/kv.js';
-import { Collector } from '../retain/collector.js';
+import { Collector, type CollectorParts } from '../retain/collector.js';
 import { type KnownMetadataPlace, MetadataWitness } from '../retain/known-metadata.js';
 import type { RetainingStore } from '../retain/retaining-store.js';
 import { CheckedTables } from './checked-tables.js';
@@ -27,8 +28,6 @@ export interface CollectorComposition {
   readonly kv: KvStore;
   /** As in `OpenedStores`. */
   readonly knownMetadata: KnownMetadataPlace | undefined;
-  /** Fails while it is known that the metadata does not name all that is needed. */
-  refuseForgetful(): void;
   /** Whether it falls to this server to look at all parts now and then. */
   looksAtAll(): boolean;
 }
@@ -36,28 +35,45 @@ export interface CollectorComposition {
 /** For a store that was handed in, and ends with the process. */
 const nowhere: KnownMetadataPlace = { read: async () => undefined, write: async () => {} };
 
-export async function composeCollector(parts: CollectorComposition): Promise<Collector> {
+/** Decides whether blobs may be deleted on the word of the metadata. */
+export type MetadataGuard = CollectorParts['witness'] & Pick<MetadataWitness, 'verify' | 'refusal'>;
+
+const notCollected = 'parts that nothing needs were not collected';
+
+export async function composeMetadataGuard(
+  parts: Pick<CollectorComposition, 'config' | 'logger' | 'clock' | 'random' | 'kv' | 'knownMetadata'> & {
+    /** Fails while it is known that the metadata does not name all that is needed. */
+    refuseForgetful(): void;
+  },
+): Promise<MetadataGuard> {
   const { config, logger, kv } = parts;
   const place = parts.knownMetadata ?? (config.store === undefined ? knownMetadataFile(config.data) : nowhere);
   const witness = new MetadataWitness({ kv, id: await ensureClusterId(kv, parts.random), place });
   const tables = new CheckedTables({ clock: parts.clock, directories: () => metadataDirectories(config) });
-  const onFailed = (err: unknown) => logger.warn({ err }, 'parts that nothing needs were not collected');
-  const collector = new Collector({
-    ...parts,
-    witness: {
-      async check(rest) {
-        // A row that the disk has made unreadable needs nothing any more, and so its blobs would go.
-        await tables.refuseDamaged(rest);
-        parts.refuseForgetful();
-        await witness.check();
-      },
-      trust: () => witness.trust(),
-    },
-    onCollected: (collected) => logger.info(collected, 'collected parts that nothing needed'),
-    onFailed,
-  });
+  const refuseIncomplete = async (rest: () => Promise<void>) => {
+    // A row that the disk has made unreadable needs nothing any more, and so its blobs would go.
+    await tables.refuseDamaged(rest);
+    parts.refuseForgetful();
+  };
   // Remembered before there are parts that could be missed.
-  await witness.check().catch(onFailed);
+  await witness.check().catch((err: unknown) => logger.warn({ err }, notCollected));
+  return {
+    check: (rest) => refuseIncomplete(rest).then(() => witness.check()),
+    verify: () => refuseIncomplete(nextTurn).then(() => witness.verify()),
+    trust: () => witness.trust(),
+    get refusal() {
+      return witness.refusal;
+    },
+  };
+}
+
+export function composeCollector(parts: CollectorComposition, witness: MetadataGuard): Collector {
+  const { logger } = parts;
+  const collector = new Collector({
+    ...{ ...parts, witness },
+    onCollected: (collected) => logger.info(collected, 'collected parts that nothing needed'),
+    onFailed: (err) => logger.warn({ err }, notCollected),
+  });
   collector.start();
   return collector;
 }

@@ -16,7 +16,7 @@ import { RetainingStore } from '../retain/retaining-store.js';
 import type { Need } from '../retain/root.js';
 import { UsageMeter } from '../retain/usage.js';
 import type { Closers } from './closers.js';
-import { type CollectorComposition, composeCollector } from './compose-collector.js';
+import { type CollectorComposition, composeCollector, composeMetadataGuard } from './compose-collector.js';
 import type { Copies } from './compose-copies.js';
 import { type Cache, type CacheParts, evictedBucket, promising } from './open-cache.js';
 import { rootKinds } from './root-kinds.js';
@@ -61,11 +61,18 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
   const shared = () => (own instanceof BucketStore ? own : copies?.isReplicated ? copies.sweeps : undefined);
+  const guard = await composeMetadataGuard({
+    ...parts,
+    refuseForgetful() {
+      if (own instanceof BucketStore) own.refuseForgetful();
+    },
+  });
   const letGo = (need: Need) => collector.letGo(need);
   const holds = new PartHolds(numbers.holds, letGo);
   const retaining = new RetainingStore({
     ...{ store: promising(blobs, numbers), needed, holds, clock, kv, shared },
     onLetGo: letGo,
+    distrust: () => guard.refusal,
   });
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => {
     if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
@@ -81,17 +88,12 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   if (cache !== undefined && hasNotes(own)) {
     await cache.start({
       ...{ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining },
-      protectedBlobs: () => unclassified.find(),
-      obstacle: () => (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
+      protectedBlobs: () => guard.verify().then(() => unclassified.find()),
+      obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
   }
-  const collector = await composeCollector({
-    ...{ ...parts, store: blobs, retaining },
-    refuseForgetful() {
-      if (own instanceof BucketStore) own.refuseForgetful();
-    },
-  });
+  const collector = composeCollector({ ...parts, store: blobs, retaining }, guard);
   closers.add(() => collector.close());
   return {
     retaining,

@@ -30,7 +30,7 @@ import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
 import { openBucket } from './open-bucket.js';
 import { openCache } from './open-cache.js';
-import { type OpenedStores, openStores } from './open-stores.js';
+import { type OpenedStores, openServedStores } from './open-stores.js';
 import { newSharedNumbers, type Sharing } from './share-with-worker.js';
 
 export interface ComposeParts {
@@ -88,7 +88,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
     metadata,
     knownMetadata,
   }: OpenedStores = bucket === undefined
-    ? await openStores({ ...common, setReadOnly, quota: cache?.evictor })
+    ? await openServedStores({ ...common, setReadOnly, quota: cache?.evictor })
     : await openBucket({ ...common, setReadOnly, bucket, findHeld, use: cache?.use });
   const { kv, members } = metadata;
   closers.add(() => (retention?.retaining ?? own).close());

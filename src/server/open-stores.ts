@@ -15,6 +15,7 @@ import { lateIndexHome } from '../cas/rows/late-index.js';
 import type { KnownMetadataPlace } from '../retain/known-metadata.js';
 import type { ServerConfig } from './config.js';
 import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
+import { trackProgress } from './metadata-progress.js';
 import { type OpenedMetadata, openMetadata } from './open-metadata.js';
 
 export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random' | 'fs'> {
@@ -30,6 +31,20 @@ export interface OpenedStores {
   readonly metadata: OpenedMetadata;
   /** Where it is remembered which metadata belongs to the blobs, if not in the data directory. */
   readonly knownMetadata?: KnownMetadataPlace;
+}
+
+/** For a server: refuses to collect on the word of metadata that has gone back in time, and records how far it comes. */
+export async function openServedStores(parts: OpenStoresParts): Promise<OpenedStores> {
+  const { config, logger } = parts;
+  const opened = await openStores(parts);
+  if (config.store !== undefined) return opened;
+  const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');
+  try {
+    return { ...opened, metadata: await trackProgress(config.data, opened.metadata, onFailed) };
+  } catch (error) {
+    await opened.metadata.close().finally(() => opened.store.close());
+    throw error;
+  }
 }
 
 export async function openStores(parts: OpenStoresParts): Promise<OpenedStores> {

@@ -14,6 +14,7 @@ import { MetadataWitness } from '../../retain/known-metadata.js';
 import { serverConfig } from '../config.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
 import { createLogger } from '../logger.js';
+import { forgetReachedRevision } from '../metadata-progress.js';
 import { surroundings } from '../open-bucket.js';
 import { openStores } from '../open-stores.js';
 import { makePrivateDirectory, warnIfOpen } from '../private-directory.js';
@@ -68,5 +69,6 @@ export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceS
 /** Has a server collect by this metadata from now on, also where it had other before. */
 export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
   const id = await ensureClusterId(kv, systemRandom);
+  await forgetReachedRevision(data);
   await new MetadataWitness({ kv, id, place: knownMetadataFile(data) }).trust();
 }

@@ -20,6 +20,7 @@ import { openLevelRowDb } from '../../meta/level-row-db.js';
 import { PassedMarks } from '../../retain/marks.js';
 import { NeededBlobs } from '../../retain/needed-blobs.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
+import { readReachedRevision } from '../metadata-progress.js';
 import { rootKinds } from '../root-kinds.js';
 import type { BlobsToCheck, CheckParts } from './finding.js';
 import { withLevelView } from './level-view.js';
@@ -102,7 +103,9 @@ async function checkKnown({ data, report }: CheckParts, kv: LevelKv): Promise<vo
     const known = await knownMetadataFile(data).read();
     // The name of a cluster that has none is made up in the copy alone.
     const isSame = known?.id === (await ensureClusterId(kv, systemRandom));
-    if (known === undefined || (isSame && known.revision <= (await kv.status()).revision)) return;
+    // A member of a Raft group may have stopped before it applied all that it acknowledged.
+    const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
+    if (known === undefined || (isSame && Math.max(known.revision, reached) <= (await kv.status()).revision)) return;
     const advice = 'restore a backup, or have `cairn gc --trust-metadata` go by what there is';
     report({ where, what: 'the metadata is older than what was here before, or another', advice });
   } catch (error) {

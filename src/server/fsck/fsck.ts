@@ -21,6 +21,7 @@ import type { LogPosition } from '../../log/record.js';
 import { distrustMetadata } from '../../retain/known-metadata.js';
 import { refuseBucket } from '../data-directory.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
+import { readReachedRevision } from '../metadata-progress.js';
 import { readPromises } from '../promises-file.js';
 import { rebuildIndex } from '../rebuild.js';
 import { checkMetadata, type NeedyBlob } from './check-metadata.js';
@@ -72,6 +73,7 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     await checkSavedTables(parts, names);
     await checkScrubRecord(parts);
     await checkPromises(parts, names);
+    checkReachedRevision(parts, names);
     const onFlaw = (flaw: LogFlaw) => {
       if (flaw.isLoss) lost.push(flaw);
       report(flawFinding(data, flaw));
@@ -142,6 +144,11 @@ async function checkPromises({ data, report }: CheckParts, names: readonly strin
   if (!names.includes('promises') || (await readPromises(data)) !== undefined) return;
   const what = 'it is not known any more which blobs of the cache were used last';
   report({ where: 'promises', what, ...derived });
+}
+
+function checkReachedRevision({ data, report }: CheckParts, names: readonly string[]): void {
+  if (!names.includes('metadata-reached') || readReachedRevision(data) !== undefined) return;
+  report({ where: 'metadata-reached', what: 'the last revision of the metadata is not known any more', ...derived });
 }
 
 async function checkScrubRecord({ data, report }: CheckParts): Promise<void> {
