@@ -23,6 +23,14 @@ export interface DatedVersion {
   readonly storedAt: number;
 }
 
+/**
+ * The time of a new version. A clock that is slightly behind that of the previous version's writer does not reverse their order. A larger
+ * difference means that one of the two readings is wrong, and a wrong one must not spread to later versions.
+ */
+export function nextVersionTime(now: number, previous = 0): number {
+  return previous - now <= limits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
+}
+
 const dayMilliseconds = 24 * 3600 * 1000;
 const dayOf = (time: number) => Math.floor(time / dayMilliseconds);
 
@@ -39,14 +47,15 @@ const parts = Object.keys(periodOf) as (keyof KeepRule)[];
 
 /** Returns a function that takes the times of all versions one by one, the newest first, and says of each whether it stays. */
 export function keeping(rule: KeepRule): (storedAt: number) => boolean {
-  const periods = parts.map((part) => ({ of: periodOf[part], left: rule[part] ?? 0, latest: Number.NaN }));
+  const periods = parts.map((part) => ({ of: periodOf[part], left: rule[part] ?? 0, seen: new Set<number>() }));
   let index = 0;
   return (storedAt) => {
     let isKept = index === 0;
     for (const period of periods) {
       const current = period.of(storedAt, index);
-      if (period.left === 0 || period.latest === current) continue;
-      period.latest = current;
+      if (period.left === 0 || period.seen.has(current)) continue;
+      // A version with a wrong time may lie between two of the same period.
+      period.seen.add(current);
       period.left -= 1;
       isKept = true;
     }

@@ -11,7 +11,7 @@ export interface BlockVersion {
   readonly ino: bigint;
   /** Counted from 1. */
   readonly version: number;
-  /** Milliseconds since the Unix epoch; never less than that of the version before. */
+  /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
   readonly storedAt: number;
   /** Where the next block is appended. */
   readonly end: number;

@@ -4,7 +4,7 @@
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import { checkKeepRule, type KeepRule, unkept } from '../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../base/keep-rule.js';
 import { NameLocks } from '../base/name-locks.js';
 import type { Random } from '../base/random.js';
 import { untilCommitted } from '../meta/commit-retry.js';
@@ -179,7 +179,7 @@ export class NumberedFiles {
       });
       if (after === undefined) return undefined;
       const version = (before?.version ?? 0) + 1;
-      const latest = { ...after, ino, version, storedAt: Math.max(clock.now(), before?.storedAt ?? 0) };
+      const latest = { ...after, ino, version, storedAt: nextVersionTime(clock.now(), before?.storedAt) };
       const value = encodeBlockVersion(latest);
       const { succeeded } = await retention.storing(
         () => added.refuseDeleted(),

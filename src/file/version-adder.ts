@@ -10,6 +10,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import { type Clock, nextTurn } from '../base/clock.js';
 import { hashesEqual, toHex } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
+import { nextVersionTime } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
 import { NameLocks } from '../base/name-locks.js';
 import type { Random } from '../base/random.js';
@@ -260,7 +261,7 @@ export function nextVersion(
   row: FileRow,
   { manifest, contentType }: Pick<NewVersion, 'manifest' | 'contentType'>,
 ): FileRow {
-  const storedAt = Math.max(clock.now(), row.latest.storedAt);
+  const storedAt = nextVersionTime(clock.now(), row.latest.storedAt);
   const latest: VersionRow = { version: row.latest.version + 1, manifest, contentType, storedAt };
   const chunks = row.chunks + manifest.chunkCount;
   return { ...row, latest, versions: row.versions + 1, chunks, bytes: row.bytes + manifest.bytes };

@@ -11,7 +11,7 @@ export interface NamedTree {
   /** Counted from 1. As long as the name exists, no number is used twice. */
   readonly version: number;
   readonly tree: BlobHash;
-  /** Milliseconds since the Unix epoch; never less than that of the version before. */
+  /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
   readonly storedAt: number;
   /** The machine that the tree came from; empty when the client did not say. */
   readonly host: string;

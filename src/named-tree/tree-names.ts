@@ -5,7 +5,7 @@ import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashesEqual } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { checkKeepRule, type KeepRule, unkept } from '../base/keep-rule.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 import { untilCommitted } from '../meta/commit-retry.js';
@@ -90,7 +90,7 @@ export class TreeNames {
         throw otherVersion(name, expectedVersion, newest);
       if (row !== undefined && hashesEqual(row.latest.tree, tree)) return row.latest;
       const version = (row?.last ?? 0) + 1;
-      const latest = { ...added, version, storedAt: Math.max(clock.now(), row?.latest.storedAt ?? 0) };
+      const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
       const { succeeded } = await writer.txn({
         compares: [unchanged(treeNameKeys.name(name), found)],
         success: [
@@ -111,8 +111,13 @@ export class TreeNames {
       if (item === undefined) throw noVersion(name, `version ${version}`);
       return decodeVersion(item.value);
     }
-    if (before === undefined || row.latest.storedAt < before) return row.latest;
-    for await (const each of this.#versions(name)) if (each.storedAt < before) return each;
+    if (before === undefined) return row.latest;
+    // Not the first one that is old enough: a version whose clock was far behind would hide all earlier ones.
+    let found: NamedTree | undefined;
+    for await (const each of this.#versions(name)) {
+      if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
+    }
+    if (found !== undefined) return found;
     throw noVersion(name, `version as old as ${text.slice(name.length + 1)}`);
   }
 

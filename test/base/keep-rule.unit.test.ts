@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../src/base/clock.js';
-import { checkKeepRule, type KeepRule, keeping, unkept } from '../../src/base/keep-rule.js';
+import { checkKeepRule, type KeepRule, keeping, nextVersionTime, unkept } from '../../src/base/keep-rule.js';
 import { limits } from '../../src/base/limits.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
@@ -82,4 +82,20 @@ it.each([
   ['a half', { weekly: 0.5 }],
 ])('refuses %s', (_, rule) => {
   expect(() => checkKeepRule(rule)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
+});
+
+it.each([400, -400])('loses one version at most to a clock that was off by %i days once', (offset) => {
+  const [hour, day] = [3_600_000, 86_400_000];
+  const times: number[] = [];
+  // Three versions a day, the second of the third day with the wrong clock.
+  for (let at = 0; at < 15; at++) {
+    const now = (1000 + Math.floor(at / 3) + (at === 7 ? offset : 0)) * day + (at % 3) * hour;
+    times.unshift(nextVersionTime(now, times[0]));
+  }
+  const days = times.filter(keeping({ daily: 6 })).map((time) => Math.floor(time / day) - 1000);
+  expect(days).toEqual([4, 3, 2, 2 + offset, 1, 0]);
+});
+
+it('keeps versions in order when clocks differ slightly', () => {
+  expect(nextVersionTime(5000, 7000)).toBe(7000);
 });
