@@ -25,6 +25,7 @@ import { sharePromises } from '../../src/retain/promises.js';
 import { checkOutboards } from '../../src/server/fsck/check-outboards.js';
 import { fsck } from '../../src/server/fsck/fsck.js';
 import { knownMetadataFile } from '../../src/server/known-metadata-file.js';
+import { readReachedRevision } from '../../src/server/metadata-progress.js';
 import { readPromises, savePromises } from '../../src/server/promises-file.js';
 import { serveDirectory } from '../support/full-store.js';
 import { itRandom } from '../support/it-random.js';
@@ -115,6 +116,7 @@ const isCorrupt = (read: () => Promise<unknown>) =>
 const finders: readonly { readonly files: RegExp; readonly finds: (at: number) => Promise<boolean> }[] = [
   { files: /^CAIRN$/, finds: () => isCorrupt(() => readStoreId({ fs, directory: data })) },
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
+  { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
   { files: /^promises$/, finds: async () => (await readPromises(data, promiseCellsCount)) === undefined },
   { files: /^table\.clean$/, finds: async () => (await loadTable(fs, join(data, 'table.clean'))) === undefined },

@@ -13,7 +13,7 @@ import { serve } from '../../../support/served.js';
 
 const oidOf = (bytes: Uint8Array) => createHash('sha256').update(bytes).digest('hex');
 const objectPath = (bytes: Uint8Array) => `/lfs/team/art/objects/${oidOf(bytes)}`;
-const cache = { bytesMax: 4 << 20, keepSeconds: 1 };
+const cache = { bytesMax: 3 << 20, keepSeconds: 1 };
 
 async function withServer(
   settings: Partial<ServerConfig>,
@@ -46,10 +46,10 @@ function callsTo(url: string) {
   const fillUntilEvicted = (bytes: Uint8Array) =>
     vi.waitFor(
       async () => {
-        await send('PUT', `/cache/ci/${randomBytes(8).toString('hex')}`, randomBytes(200_000));
+        await send('PUT', `/cache/ci/${randomBytes(8).toString('hex')}`, randomBytes(150_000));
         expect(await has(bytes)).toBe(false);
       },
-      { timeout: 240_000, interval: 50 },
+      { timeout: 240_000, interval: 200 },
     );
   return { url, client, send, has, fillUntilEvicted };
 }
