@@ -4,8 +4,8 @@
 // that was broken off, is not copied again. Only a whole backup gets its name.
 
 import type { Clock } from '../base/clock.js';
-import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
@@ -18,7 +18,7 @@ import type { BackupPlace } from './backup-place.js';
 import { BlobGatherer } from './blob-gatherer.js';
 import { type BlobReader, type CopyParts, type CopyProgress, copyBlobs } from './copy-blobs.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
-import { allBlobs, encodeAbout, itemOf } from './moment.js';
+import { allBlobs, encodeAbout, itemOf, Moment } from './moment.js';
 import { MomentRows } from './moment-rows.js';
 import { findNeeded, type Lack, type RootKinds } from './needed-set.js';
 
@@ -29,6 +29,11 @@ export interface BackupSource extends BlobReader {
   notes(): AsyncIterable<MetadataRow>;
   /** All blobs in order of their hashes, or the parts among them. */
   list(options: { readonly partsOnly: boolean }): AsyncIterable<Digest>;
+  /**
+   * The blobs that the server knows to be damaged, which `list` leaves out. `vanished` are the standalone blobs of the previous backup
+   * that were not listed: a server that does not know of all damage in its cluster is asked about each.
+   */
+  damaged(vanished: readonly Digest[]): AsyncIterable<Digest>;
   /** Resolves when no part is collected any more, until the returned function is called, or `onLost` is. */
   holdAll(onLost: () => void): Promise<() => void>;
 }
@@ -102,19 +107,56 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
   // Listed last, so that also those are known as parts that were stored meanwhile.
   const listedParts = new HashSet();
   for await (const { hash } of source.list({ partsOnly: true })) listedParts.add(hash);
-  const isKept = (hash: BlobHash) => listed.has(hash) && !listedParts.has(hash);
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const lacks: Lack[] = [];
   const kv = new MomentRows(store, metadata);
   const needed = await findNeeded({ store, kv, kinds, present, onLack: (lack) => void lacks.push(lack) });
+  const { carried, lost } = await findDamaged(parts, { listed, present, needed });
+  const isKept = (hash: BlobHash) => (listed.has(hash) && !listedParts.has(hash)) || carried.standalone.has(hash);
+  for (const hash of lost) if (!needed.has(hash)) unreadable.push(hash);
   const losses = unreadable.length > 0 ? [cannotRead(unreadable)] : [];
+  if (carried.all.length > 0) losses.push(carriedOver(carried.all));
   for (const lack of lacks) losses.push(await lossOf(lack));
   const about = await made.add(encodeAbout({ version: 1, cluster, taken }));
   const blobs = { isKept, needed, metadata, notes, about };
   const root = await buildTree(itemsOf(place, blobs), async (digest, bytes) => void (await made.add(bytes, digest)));
   await made.finish();
   return { tree: root.digest.hash, itemCount: root.itemCount, fileBytes: root.fileBytes, losses };
+}
+
+/** A damaged blob was not deleted, so the repository's copy, which may be the last good one, belongs to the new backup, too. */
+async function findDamaged(
+  { source, place }: TakeBackupParts,
+  { listed, present, needed }: Readonly<Record<'listed' | 'present' | 'needed', HashSet>>,
+) {
+  const wasStandalone = new HashSet();
+  const vanished: Digest[] = [];
+  for await (const digest of standaloneInNewest(place)) {
+    if (listed.has(digest.hash)) continue;
+    wasStandalone.add(digest.hash);
+    vanished.push(toDigest(digest.hash.slice() as BlobHash, digest.size));
+  }
+  const carried = { all: [] as BlobHash[], standalone: new HashSet() };
+  const lost: BlobHash[] = [];
+  const seen = new HashSet();
+  for await (const { hash } of source.damaged(vanished)) {
+    // Another node has a good replica.
+    if (listed.has(hash) || seen.has(hash)) continue;
+    seen.add(hash);
+    (present.has(hash) ? carried.all : lost).push(hash);
+    if (wasStandalone.has(hash) || !needed.has(hash)) carried.standalone.add(hash);
+  }
+  return { carried, lost };
+}
+
+/** As far as that backup can be read: its damage must not prevent a new one. */
+async function* standaloneInNewest(place: BackupPlace): AsyncGenerator<Digest> {
+  try {
+    yield* (await Moment.open(place.store, await place.find())).blobs('kept');
+  } catch (error) {
+    if (!['not_found', 'corrupt', 'invalid_argument', 'failed_precondition'].includes(errorCode(error))) throw error;
+  }
 }
 
 async function* noting(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
@@ -152,7 +194,15 @@ async function lossOf({ root, blob }: Lack): Promise<CairnError> {
   );
 }
 
-function cannotRead([first, ...others]: readonly BlobHash[]): CairnError {
-  const more = others.length > 0 ? ` and ${others.length} more` : '';
-  return new CairnError('corrupt', `not backed up, since the server cannot read it: ${formatHash(first!)}${more}`);
+function cannotRead(blobs: readonly BlobHash[]): CairnError {
+  return new CairnError('corrupt', `not backed up, since the server cannot read it: ${someOf(blobs)}`);
+}
+
+function carriedOver(blobs: readonly BlobHash[]): CairnError {
+  const advice = 'the backup keeps its earlier copy, which `cairn restore PLACE DIGEST` gives back';
+  return new CairnError('corrupt', `damaged on the server: ${someOf(blobs)}; ${advice}`);
+}
+
+function someOf(blobs: readonly BlobHash[]): string {
+  return formatHash(blobs[0]!) + (blobs.length > 1 ? ` and ${blobs.length - 1} more` : '');
 }

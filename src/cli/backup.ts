@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import type { BackupPlace } from '../backup/backup-place.js';
 import { formatTime } from '../base/clock.js';
+import type { Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import type { CairnClient } from '../client/cairn-client.js';
@@ -13,6 +14,7 @@ import { expandHome } from './command/expand-home.js';
 import { formatPath } from './command/format.js';
 import { addKeepRule, type KeepFlags, keepRuleOf } from './command/keep-options.js';
 import { loadServer } from './command/load-server.js';
+import { damagedAt } from './damaged-blobs.js';
 import { readerAt } from './move-blobs.js';
 
 interface BackupFlags extends KeepFlags {
@@ -106,6 +108,7 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
     kv: await client.metadata({ withAccounts: true }),
     notes: () => retention.notes({ signal }),
     list: ({ partsOnly }: { readonly partsOnly: boolean }) => client.list({ partsOnly, signal }),
+    damaged: (vanished: readonly Digest[]) => damagedAt(client, signal, vanished),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
   };
 }

@@ -222,3 +222,27 @@ it('refuses a place that has something else', async () => {
   await backUp(other, place);
   await expect(backUp(original, place)).rejects.toMatchObject({ code: 'failed_precondition' });
 });
+
+it('keeps its copy of a blob that the server has found damaged, until the blob is deleted', async () => {
+  const original = await openOriginal();
+  await fill(original);
+  const place = await openPlaceIn();
+  await backUp(original, place);
+  const before = await contentsOf(original.plain, original.kv);
+  const blobs = ['alone', 'in the tree'].map((text) => digestBlob(Buffer.from(text)));
+  await original.plain.delete(blobs.map(({ hash }) => hash));
+  const adapt = (source: BackupSource): BackupSource => ({
+    ...source,
+    async *damaged() {
+      yield* blobs;
+    },
+  });
+  for (let night = 0; night < 2; night++) {
+    const { losses } = await backUp(original, place, { adapt });
+    expect(losses).toEqual([expect.stringContaining(`damaged on the server: ${formatHash(blobs[0]!.hash)}`)]);
+    await place.prune({ last: 1 });
+    expect(await restored(place)).toEqual(before);
+  }
+  await backUp(original, place);
+  expect((await restored(place)).blobs).toHaveLength(before.blobs.length - 1);
+});

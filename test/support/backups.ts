@@ -57,6 +57,7 @@ export async function backUp(original: Original, place: BackupPlace, options: Ba
       kv,
       notes: () => notesOf(original),
       list: ({ partsOnly }) => listed(plain, partsOnly),
+      async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),
     ...{ place, kinds: rootKinds, clock: systemClock, host: 'here', signal },

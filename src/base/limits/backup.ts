@@ -9,6 +9,8 @@ export const backupLimits = {
   /** Blobs that are copied together have at most `batchReadBytesMax`, and are so many. So many copies are made at once. */
   backupBatchCountMax: 1024,
   backupCopiesAtOnceCountMax: 4,
+  /** Concurrent requests about single blobs. */
+  backupLookupsCountMax: 32,
   /** By how much the clocks of two writers of versions may differ before one of them counts as wrong. */
   clockSkewMillisecondsMax: 10 * 60_000,
   /** How often a backup begins anew because the server was restarted. */
