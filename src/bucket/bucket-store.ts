@@ -124,6 +124,13 @@ export class BucketStore implements BlobStore {
     }
   }
 
+  #change<T>(work: (session: LiveSession) => Promise<T>): Promise<T> {
+    return this.#call((session) => {
+      session.fence.refuseSuperseded();
+      return work(session);
+    });
+  }
+
   /** Fails with `unavailable` when it takes too long to join the others. */
   async #joined(): Promise<LiveSession> {
     const { clock } = this.#parts;
@@ -144,8 +151,8 @@ export class BucketStore implements BlobStore {
         return count();
       },
       read: (keys) => this.#call(({ notes }) => notes.read(keys)),
-      write: (some) => this.#call(({ notes }) => notes.write(some)),
-      keep: (some) => this.#call(({ notes }) => notes.keep(some)),
+      write: (some) => this.#change(({ notes }) => notes.write(some)),
+      keep: (some) => this.#change(({ notes }) => notes.keep(some)),
       written: (key, signal) => this.#call(({ notes }) => notes.written(key, signal)),
       list: (after, limit) => this.#call(({ notes }) => notes.list(after, limit)),
     };
@@ -160,7 +167,7 @@ export class BucketStore implements BlobStore {
   }
 
   write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
-    return this.#call(({ store }) => store.write(source, options));
+    return this.#change(({ store }) => store.write(source, options));
   }
 
   writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
@@ -168,7 +175,7 @@ export class BucketStore implements BlobStore {
   }
 
   delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
-    return this.#call(({ store }) => store.delete(hashes, options));
+    return this.#change(({ store }) => store.delete(hashes, options));
   }
 
   list(options: ListOptions): Promise<Digest[]> {
@@ -219,6 +226,11 @@ export class BucketStore implements BlobStore {
     return this.#current?.difference ?? noDifference;
   }
 
+  /** The metadata is older than the bucket, or a copy of the metadata that uses it. The store refuses writes until a rebuild. */
+  get isSuperseded(): boolean {
+    return this.#current?.fence.isSuperseded === true;
+  }
+
   /** How often the cache on the disk had what was read. */
   get cacheReads(): CacheReads {
     return this.#parts.cache.reads;
@@ -226,7 +238,7 @@ export class BucketStore implements BlobStore {
 
   /** Throws `failed_precondition` while the metadata is known to have forgotten something. */
   refuseForgetful(): void {
-    if (this.difference.forgotten === 0) return;
+    if (this.difference.forgotten === 0 && !this.isSuperseded) return;
     const message = 'the metadata has forgotten some of what is in the bucket: run `cairn rebuild` first';
     throw new CairnError('failed_precondition', message);
   }
@@ -245,7 +257,14 @@ export class BucketStore implements BlobStore {
   readonly takesOrders = true;
 
   condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs> {
-    return this.#call(({ deletions }) => deletions.condemn(blobs, cause));
+    return this.#change(async ({ deletions, fence }) => {
+      // Garbage collection and eviction rely on the metadata to name every root.
+      if (cause !== 'ordered') {
+        await fence.untilCurrent();
+        this.refuseForgetful();
+      }
+      return deletions.condemn(blobs, cause);
+    });
   }
 
   /** The bytes of all blobs, for the one node that lets unused ones go; 0 for the others. */

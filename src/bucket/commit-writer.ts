@@ -6,6 +6,7 @@ import { type Clock, nextTurn } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 import { textKey } from '../meta/keys.js';
 import type { ObjectStore } from '../objects/object-store.js';
+import type { InlineObjects } from './inline-objects.js';
 import { logName } from './log-names.js';
 import { encodeLogObject, itemBytes, type LogItem } from './log-object.js';
 import type { ObjectCache } from './object-cache.js';
@@ -14,7 +15,8 @@ import type { Change, OwnChanges } from './own-changes.js';
 import type { SharedOrder } from './shared-order.js';
 
 export interface CommitWriterParts {
-  readonly objects: Pick<ObjectStore, 'put' | 'delete'>;
+  readonly objects: Pick<ObjectStore, 'delete'>;
+  readonly inline: Pick<InlineObjects, 'put' | 'add'>;
   readonly cache: Pick<ObjectCache, 'keep'>;
   readonly order: SharedOrder;
   readonly changes: OwnChanges;
@@ -132,10 +134,10 @@ export class CommitWriter {
     items: readonly LogItem[],
     { compares, success = [] }: Partial<Change> = {},
   ): Promise<readonly boolean[] | undefined> {
-    const { objects, cache, order, changes, session } = this.#parts;
+    const { objects, inline, cache, order, changes, session } = this.#parts;
     const name = logName(session, `${++this.#lastObject}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision: order.applied, replaces: [] }, items);
-    await objects.put(name, [bytes]);
+    const isStored = await inline.put(name, { bytes, contents });
     cache.keep(name, bytes);
     const wereThere: boolean[] = [];
     let isApplied = false;
@@ -148,7 +150,7 @@ export class CommitWriter {
     });
     const row = encodeObjectRow({
       ...{ bytes: bytes.length, contentsBytes: contents.length, packedAt: undefined },
-      contents: contents.length <= limits.bucketInlineContentsBytesMax ? contents : undefined,
+      contents: !isStored || contents.length <= limits.bucketInlineContentsBytesMax ? contents : undefined,
     });
     try {
       const isMade = await changes.make({
@@ -165,6 +167,7 @@ export class CommitWriter {
         return undefined;
       }
       await order.until(() => isApplied);
+      if (!isStored) inline.add(name);
       return wereThere;
     } finally {
       order.forgetWitness(name);

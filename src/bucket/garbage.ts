@@ -6,6 +6,7 @@ import { limits } from '../base/limits.js';
 import { prefixRange, textKey } from '../meta/keys.js';
 import type { KeyValue, KvStore } from '../meta/kv.js';
 import type { ObjectStore } from '../objects/object-store.js';
+import type { GenerationFence } from './generation-fence.js';
 import { sessionOf } from './log-names.js';
 import { beatPrefix, decodeNumber, nameBehind, replacedPrefix } from './order-rows.js';
 import type { SharedOrder } from './shared-order.js';
@@ -14,6 +15,7 @@ export interface GarbageParts {
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'delete'>;
   readonly order: Pick<SharedOrder, 'looksAfter'>;
+  readonly fence: Pick<GenerationFence, 'confirmDeletion'>;
 }
 
 interface Discarded {
@@ -47,7 +49,7 @@ export class Garbage {
 
   /** Deletes what nobody reads any more. */
   async clean(): Promise<void> {
-    const { kv, objects, order } = this.#parts;
+    const { kv, objects, order, fence } = this.#parts;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
     const replaced = page.items.filter(({ key }) => order.looksAfter(sessionOf(nameBehind(replacedPrefix, key))));
     if (replaced.length + this.#discarded.length === 0) return;
@@ -59,7 +61,7 @@ export class Garbage {
     const free = this.#discarded.filter(isFree);
     const freeRows = replaced.filter(isFree);
     const names = [...free.flatMap((each) => each.names), ...freeRows.flatMap(decodeReplaced)];
-    if (names.length === 0) return;
+    if (names.length === 0 || !(await fence.confirmDeletion())) return;
     await objects.delete(names);
     this.#discarded = this.#discarded.filter((each) => !free.includes(each));
     if (freeRows.length > 0) {

@@ -2,7 +2,7 @@
 // that it is alive must stop to promise anything before they give it up: `isValid` says how long it may go on.
 
 import { type Clock, sleep } from '../base/clock.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { prefixRange, present, textKey } from '../meta/keys.js';
 import type { KvStore, Operation } from '../meta/kv.js';
@@ -15,6 +15,7 @@ import {
   nameBehind,
   removalsPrefix,
   sessionKey,
+  timedOutKey,
 } from './order-rows.js';
 
 export interface HeartbeatParts {
@@ -54,6 +55,9 @@ export class Heartbeat {
   #confirmed = 0;
   #running: Promise<void> | undefined;
   #beating: Promise<void> | undefined;
+  #isFull = false;
+  /** Why the session is over, once a heartbeat has found that out. */
+  #over: CairnError | undefined;
 
   /** `begunAt`: when the session was begun, at the latest, by the monotonic clock. */
   constructor(parts: HeartbeatParts, begunAt: number) {
@@ -64,6 +68,26 @@ export class Heartbeat {
   /** The others do not take this node for dead yet, and wait for its consent before anything is deleted. */
   get isValid(): boolean {
     return this.#parts.clock.monotonic() < this.#validUntil;
+  }
+
+  /** The metadata has refused the last heartbeat for lack of space. It still serves reads. */
+  get isMetadataFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** Tries briefly to renew an expired lease. Returns whether the lease is valid. Fails with `unavailable` if the session is over. */
+  async tryToRenew(): Promise<boolean> {
+    if (this.isValid) return true;
+    const done = new AbortController();
+    const late = sleep(this.#parts.clock, limits.bucketRenewalMilliseconds, done.signal);
+    const renew = async () => {
+      // A heartbeat that was already in flight may be too old.
+      while (!this.isValid && !done.signal.aborted) await this.beat();
+    };
+    await Promise.race([renew().catch(() => {}), late]);
+    done.abort();
+    if (this.#over !== undefined) throw this.#over;
+    return this.isValid;
   }
 
   /** Whether the other session has given a sign of life since this node listens. One that was killed gives none until it is ended. */
@@ -82,9 +106,14 @@ export class Heartbeat {
 
   /** Tells the others at once. Callers share a message that is on its way. Fails as the metadata does. */
   beat(): Promise<void> {
-    this.#beating ??= this.#beat().finally(() => {
-      this.#beating = undefined;
-    });
+    this.#beating ??= this.#beat()
+      .catch((error: unknown) => {
+        this.#isFull = errorCode(error) === 'no_space';
+        throw error;
+      })
+      .finally(() => {
+        this.#beating = undefined;
+      });
     return this.#beating;
   }
 
@@ -106,10 +135,12 @@ export class Heartbeat {
         ? 'the metadata has gone back to an older state'
         : 'the other nodes took this one for dead: try again';
       const over = new CairnError('unavailable', why);
+      this.#over = over;
       onOver(over);
       throw over;
     }
     this.#confirmed = revision;
+    this.#isFull = false;
     this.#validUntil = sentAt + limits.bucketLeaseMilliseconds;
   }
 
@@ -142,7 +173,8 @@ export class Heartbeat {
         this.#heard.set(session, { revision, at: now, isAlive: heard !== undefined });
       } else if (session !== self && now - heard.at > limits.bucketSilenceMilliseconds) {
         const isSilent = { key, target: 'revision', is: '=', value: revision } as const;
-        await kv.txn({ compares: [isSilent], success: endOfSession(session) });
+        const timedOut = { kind: 'put', key: timedOutKey, value: textKey(session) } as const;
+        await kv.txn({ compares: [isSilent], success: [...endOfSession(session), timedOut] });
       }
     }
     for (const session of this.#heard.keys()) if (!alive.has(session)) this.#heard.delete(session);

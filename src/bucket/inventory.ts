@@ -6,6 +6,7 @@ import { prefixRange, textKey } from '../meta/keys.js';
 import type { KeyValue, KvStore } from '../meta/kv.js';
 import type { ObjectStore, StoredObject } from '../objects/object-store.js';
 import { decodeReplaced } from './garbage.js';
+import { readInlineObject } from './inline-objects.js';
 import { changesBefore, logFolder, sessionOf } from './log-names.js';
 import type { LogObject, ObjectRows } from './object-rows.js';
 import {
@@ -13,6 +14,7 @@ import {
   lastChangeKey,
   lastChangePrefix,
   nameBehind,
+  objectKey,
   replacedPrefix,
   sessionKey,
   sessionsPrefix,
@@ -31,6 +33,8 @@ export interface Inventory {
   readonly unnamed: readonly StoredObject[];
   /** Named, and not in the bucket. */
   readonly missing: readonly LogObject[];
+  /** Named, and not in the bucket, but whole in the metadata. */
+  readonly inline: readonly string[];
   /** The bucket has what was made after anything that the metadata knows. */
   readonly isNewer: boolean;
 }
@@ -73,12 +77,16 @@ export async function takeInventory(parts: InventoryParts): Promise<Inventory> {
   const replaced = new Set<string>();
   for await (const item of itemsBelow(kv, replacedPrefix)) for (const name of decodeReplaced(item)) replaced.add(name);
   const missing: LogObject[] = [];
+  const inline: string[] = [];
   for (const object of [...rows.objects()]) {
     const { name } = object;
     const isMissing = !seen.has(name) && (await objects.get(name, { start: 0, end: 1 })) === undefined;
-    if (isMissing && rows.has(name)) missing.push(object);
+    if (!isMissing) continue;
+    if ((await readInlineObject(kv, name)) !== undefined) inline.push(name);
+    // Another node may have packed and deleted it just now.
+    else if ((await kv.get(objectKey(name))) !== undefined) missing.push(object);
   }
-  return { unnamed: found.filter(({ name }) => !rows.has(name) && !replaced.has(name)), missing, isNewer };
+  return { unnamed: found.filter(({ name }) => !rows.has(name) && !replaced.has(name)), missing, inline, isNewer };
 }
 
 /** The number of the session's last change; -1 if the metadata does not know the session. */

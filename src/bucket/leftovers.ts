@@ -1,29 +1,27 @@
 // Finds objects in the bucket that nothing refers to: what a node was about to store when it died, and what it had not deleted yet. An
 // object of the log goes only if all its blobs are there without it, and nothing goes as long as the metadata knows less than the bucket:
-// metadata that was restored from a backup does not name all that it should. The difference is noted there, so that all nodes can tell.
+// metadata that was restored from a backup does not name all that it should.
 
 import { type BlobHash, hashKey, parseHash } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { StoreReport } from '../cas/store-report.js';
 import type { KvStore } from '../meta/kv.js';
 import type { ObjectStore } from '../objects/object-store.js';
 import { findOwnObject } from './blob-reader.js';
 import { leftUseFolder } from './blob-use.js';
 import { type FindCopyParts, hasCopy } from './find-copy.js';
 import type { Garbage } from './garbage.js';
-import { type Inventory, isSessionOver, takeInventory } from './inventory.js';
+import { type Inventory, isSessionOver } from './inventory.js';
 import { sessionOf } from './log-names.js';
 import { Contents, contentsBytesOf } from './log-object.js';
-import { type Difference, differenceKey, encodeDifference } from './order-rows.js';
+import { largeFolder } from './own-object.js';
 import type { SharedOrder } from './shared-order.js';
 
 export interface LeftoversParts extends FindCopyParts {
-  readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
+  readonly kv: Pick<KvStore, 'get'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'deleteUnfinished'>;
   readonly order: SharedOrder;
   readonly garbage: Garbage;
-  readonly report: StoreReport;
 }
 
 const nothingMissing: ReadonlySet<number> = new Set();
@@ -36,13 +34,11 @@ export class Leftovers {
   }
 
   /** Hands what it finds over to be deleted. */
-  async sweep(): Promise<void> {
-    const { order, garbage, objects } = this.#parts;
+  async sweep(inventory: Inventory): Promise<void> {
+    const { kv, order, garbage, objects } = this.#parts;
     const left: string[] = [];
     for await (const { name } of objects.list(leftUseFolder)) if (!order.isLive(sessionOf(name))) left.push(name);
     garbage.add(left, order.applied);
-    const inventory = await takeInventory(this.#parts);
-    await this.#noteDifference(inventory);
     // What a lost object says may be all that refers to others.
     if (inventory.isNewer || inventory.missing.length > 0 || !(await order.knowsAll())) return;
     const needless: string[] = [];
@@ -56,18 +52,7 @@ export class Leftovers {
       for (const hash of lacking ?? []) kept.add(hashKey(hash));
     }
     garbage.add([...needless, ...(isAllRead ? await this.#findLarge(kept) : [])], order.applied);
-  }
-
-  async #noteDifference({ unnamed, missing, isNewer }: Inventory): Promise<void> {
-    const { kv, order, report } = this.#parts;
-    const difference = { forgotten: isNewer ? unnamed.length : 0, missing: missing.length };
-    const { forgotten, missing: missingBefore } = order.difference;
-    if (difference.forgotten === forgotten && difference.missing === missingBefore) return;
-    await noteDifference(kv, difference);
-    if (difference.forgotten + difference.missing === 0) return;
-    report('error', 'the bucket and the metadata differ: nothing is tidied up until `cairn rebuild` has run', {
-      ...difference,
-    });
+    await objects.deleteUnfinished(largeFolder, (name) => isSessionOver(kv, sessionOf(name)));
   }
 
   /** The blobs that would be lost with an object of the log. Undefined for one that cannot be read, and stays. */
@@ -90,14 +75,13 @@ export class Leftovers {
     const { kv, objects, order } = this.#parts;
     const isOver = new Map<string, boolean>();
     const found: string[] = [];
-    for await (const { name } of objects.list('large/')) {
+    for await (const { name } of objects.list(largeFolder)) {
       if (order.isOver) return [];
       const session = sessionOf(name);
       if (!isOver.has(session)) {
         isOver.set(session, await isSessionOver(kv, session));
         // From now on this node knows all that the session has done.
         await order.catchUp();
-        if (isOver.get(session)) await objects.deleteUnfinished(`large/${session}/`);
       }
       if (isOver.get(session) && !(await this.#isReferred(name, kept))) found.push(name);
     }
@@ -113,16 +97,6 @@ export class Leftovers {
     // If it cannot be found out which one it is, all stay.
     return current === undefined || current === name;
   }
-}
-
-export async function noteDifference(kv: Pick<KvStore, 'txn'>, difference: Difference): Promise<void> {
-  const isNone = difference.forgotten + difference.missing === 0;
-  const key = differenceKey;
-  await kv.txn({
-    success: [
-      isNone ? { kind: 'delete', range: { start: key } } : { kind: 'put', key, value: encodeDifference(difference) },
-    ],
-  });
 }
 
 /** Undefined for an object that is gone. `corrupt` if it does not begin with its contents. */

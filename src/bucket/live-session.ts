@@ -23,11 +23,14 @@ import { type BlobUse, inheritUse, leftUseName } from './blob-use.js';
 import { CommitWriter } from './commit-writer.js';
 import { Deletions } from './deletions.js';
 import { Garbage } from './garbage.js';
+import { GenerationFence } from './generation-fence.js';
 import { endOfSession, Heartbeat } from './heartbeat.js';
+import { InlineObjects } from './inline-objects.js';
 import { type Inventory, takeInventory } from './inventory.js';
 import { Leftovers } from './leftovers.js';
 import { logName } from './log-names.js';
 import { encodeLogObject } from './log-object.js';
+import { LostObjects } from './lost-objects.js';
 import type { ObjectCache } from './object-cache.js';
 import { ObjectRows } from './object-rows.js';
 import { ObjectScrubber, type ObjectScrubberParts } from './object-scrubber.js';
@@ -74,6 +77,8 @@ export interface LiveSessionParts {
   readonly use: BlobUse | undefined;
   /** This node has no clients, and only looks after the bucket. */
   readonly isGuest?: boolean | undefined;
+  /** The metadata is saved in the bucket itself, which keeps all that the saved copy names. It needs no generations. */
+  readonly isMetadataInBucket?: boolean | undefined;
   /** As `ListedNotes.onWritten`. */
   readonly onNoted: (note: Digest) => void;
   readonly clock: Clock;
@@ -90,6 +95,7 @@ export class LiveSession {
   readonly notes: SessionNotes;
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
+  readonly fence: GenerationFence;
   readonly #parts: LiveSessionParts;
   readonly #id: string;
   readonly #index: IndexDb;
@@ -99,12 +105,14 @@ export class LiveSession {
   readonly #changes: OwnChanges;
   readonly #writer: CommitWriter;
   readonly #scrubber: ObjectScrubber;
-  readonly #scrubbed: Omit<ObjectScrubberParts, 'damaged'>;
+  readonly #scrubbed: Omit<ObjectScrubberParts, 'damaged' | 'storeAgain'>;
   readonly #stopping = new AbortController();
   readonly #garbage: Garbage;
   readonly #packer: Packer;
   readonly #leftovers: Leftovers;
-  #upkeep: Promise<void> | undefined;
+  readonly #lost: LostObjects;
+  readonly #inline: InlineObjects;
+  #upkeep: Promise<unknown> | undefined;
 
   private constructor(parts: LiveSessionParts, id: string, begunAt: number, known: KnownRows, onOver: () => void) {
     const { kv, objects, cache, clock, random, report } = parts;
@@ -144,13 +152,22 @@ export class LiveSession {
     const reads = new OpenReads(() => this.#order.applied);
     this.#heartbeat = new Heartbeat({ kv, clock, session: id, reading: () => reads.oldest, onOver: over }, begunAt);
     const changes = new OwnChanges({ kv, clock, random, session: id, onOver: over });
-    const writer = new CommitWriter({ objects, cache, order: this.#order, changes, clock, session: id });
+    const fence = new GenerationFence({
+      ...{ kv, objects, clock, random, report, session: id, order: this.#order, heartbeat: this.#heartbeat },
+      signal: this.#stopping.signal,
+      compareObjects: () => this.#lost.check(),
+      isOff: parts.isMetadataInBucket === true,
+    });
+    this.fence = fence;
+    const inline = new InlineObjects({ kv, objects, rows: this.#rows });
+    this.#inline = inline;
+    const writer = new CommitWriter({ objects, inline, cache, order: this.#order, changes, clock, session: id });
     const isStoring = (hash: BlobHash) => this.store.isStoring(hash);
     const removals = new Removals({
       ...{ order: this.#order, changes, writer, session: id, isStoring, findHeld: parts.findHeld },
       findUsed: (blobs, seconds) => (parts.use === undefined ? blobs : parts.use.findUsed(blobs, seconds)),
     });
-    this.#garbage = new Garbage({ kv, objects, order: this.#order });
+    this.#garbage = new Garbage({ kv, objects, order: this.#order, fence });
     this.deletions = new Deletions({
       ...{ order: this.#order, rows: this.#rows, removals, garbage: this.#garbage },
       ownObjectOf: (hash) => findOwnObject(cache, this.#rows, hash),
@@ -167,6 +184,8 @@ export class LiveSession {
         garbage: this.#garbage,
         report,
       },
+      fence,
+      onLost: () => this.#onLost(),
       want: (hash) => parts.use?.want(hash),
     });
     this.notes = new SessionNotes({
@@ -176,19 +195,22 @@ export class LiveSession {
     this.#scrubber = new ObjectScrubber({
       ...this.#scrubbed,
       damaged: (hash, row, error) => this.store.damaged(hash, row, error),
+      storeAgain: (source, options) => this.store.write(source, options),
     });
     this.#changes = changes;
     this.#writer = writer;
     const found = { kv, objects, cache, order: this.#order, rows: this.#rows };
-    this.#leftovers = new Leftovers({ ...found, garbage: this.#garbage, report });
+    this.#leftovers = new Leftovers({ ...found, garbage: this.#garbage });
+    this.#lost = new LostObjects({ ...found, writer, report });
     this.rebuilder = new Rebuilder({
-      ...{ ...found, changes, clock, session: id, heartbeat: this.#heartbeat, store: this.store },
+      ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, store: this.store },
       deletions: this.deletions,
     });
     const { remarksMin = limits.bucketRemarksCountMin } = parts;
     this.#packer = new Packer({
       kv,
       objects,
+      inline,
       order: this.#order,
       rows: this.#rows,
       reads,
@@ -198,11 +220,25 @@ export class LiveSession {
     });
   }
 
+  /** Never rejects. */
+  async #onLost(): Promise<void> {
+    const { clock, report } = this.#parts;
+    const done = new AbortController();
+    const checking = this.#lost
+      .check()
+      .catch((err: unknown) => report('warn', 'lost objects were not searched', { err }));
+    await Promise.race([checking, sleep(clock, limits.bucketLostWaitMilliseconds, done.signal)]);
+    done.abort();
+  }
+
   /** Reads all blobs again. Tells all nodes since when they are known to be whole. */
   async scrub(options: ScrubOptions): Promise<Scrubbed> {
     const { kv, clock } = this.#parts;
+    this.fence.refuseSuperseded();
     const began = clock.now();
     const scrubbed = await this.#scrubber.scrub(options);
+    await this.#lost.check();
+    await this.#order.catchUp();
     await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }] });
     return scrubbed;
   }
@@ -289,6 +325,7 @@ export class LiveSession {
     await this.#order.load();
     this.#parts.use?.begin(this.#order.servers.length > 0);
     this.#order.follow();
+    await this.fence.open();
     await this.#changes.make({
       success: [
         { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.#parts) },
@@ -297,7 +334,7 @@ export class LiveSession {
       ],
     });
     await this.#order.until(() => this.#order.ready.includes(this.#id));
-    this.#upkeep = this.#keepUp();
+    this.#upkeep = Promise.all([this.#keepUp(), this.#parts.isGuest || this.fence.run()]);
   }
 
   /** Does what has to be done now and then, one thing after the other. Never rejects. */
@@ -317,18 +354,21 @@ export class LiveSession {
       const tasks = [
         () => catalog.keepUp(() => signal.aborted),
         async () => {
-          while (!signal.aborted && (await this.#packer.packSome()));
+          while (!signal.aborted && this.fence.isTrusted && (await this.#packer.packSome()));
         },
         async () => {
           if (endedCount < this.#order.endedCount) {
             endedCount = this.#order.endedCount;
             sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstSweepMilliseconds);
           }
+          if (!this.fence.isCurrent) return;
+          if (this.#lost.isBehind) await this.#lost.check();
           if (clock.monotonic() < sweepAt) return;
           sweepAt = clock.monotonic() + limits.bucketSweepMilliseconds;
-          if (this.#order.isFirst) await this.#leftovers.sweep();
+          if (this.#order.isFirst) await this.#sweep();
         },
         () => this.#garbage.clean(),
+        () => this.#inline.save(),
       ];
       for (const task of tasks) {
         if (signal.aborted) return;
@@ -337,10 +377,16 @@ export class LiveSession {
     }
   }
 
+  async #sweep(): Promise<void> {
+    const inventory = await this.#lost.check();
+    for (const name of inventory.inline) this.#inline.add(name);
+    await this.#leftovers.sweep(inventory);
+  }
+
   /** Deletes at once what nobody needs any more, for a process that is about to end. Otherwise that is done now and then. */
   async tidyUp(): Promise<void> {
     while (await this.#packer.packSome());
-    await this.#leftovers.sweep();
+    await this.#sweep();
     // Says that nothing older is read here any more. A message that is on its way already may be too old.
     for (let i = 0; i < 2; i++) await this.#heartbeat.beat();
     await this.#garbage.clean();
@@ -355,6 +401,7 @@ export class LiveSession {
     await this.#heartbeat.close();
     await this.#order.close();
     await this.#upkeep;
+    await this.#lost.settled();
     if (isWhole) await this.#saveRows();
     // Otherwise the others wait until they have heard nothing for long.
     await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});

@@ -1,6 +1,8 @@
 // Reads all blobs of a bucket again when somebody asks for it, past the cache, and checks them against their checksums and hashes. It
 // goes through the objects one by one, since small blobs share them. What is damaged counts as missing from then on, on all nodes.
+// A blob that was marked as damaged and is whole again, as after its object was undeleted, is stored again from those bytes.
 
+import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash } from '../base/digest.js';
 import { formatHash, hashesEqual, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -22,6 +24,8 @@ export interface ObjectScrubberParts {
   readonly reads: OpenReads;
   /** Has the copy at this place count as missing. Returns `unavailable` if the session is over, so that nobody knows. */
   readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
+  /** Undefined for a check that changes nothing. */
+  readonly storeAgain?: BlobStore['write'] | undefined;
 }
 
 export class ObjectScrubber {
@@ -58,7 +62,10 @@ export class ObjectScrubber {
     const bytes = await objects.get(object.name);
     const contents = bytes && readContents(object.name, bytes);
     for (const { hash, row } of contents === undefined ? this.#rowsInto(object) : entriesOf(contents, object, rows)) {
-      if (row.damaged) continue;
+      if (row.damaged) {
+        if (contents && (await this.#recover(object, bytes!, hash, row))) yield { size: row.size, isDamaged: false };
+        continue;
+      }
       const failure = contents && (await this.#findDamage(object, bytes!, hash, row));
       const error =
         contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;
@@ -70,6 +77,25 @@ export class ObjectScrubber {
       yield { size: row.size, isDamaged: error !== undefined };
     }
     for (const error of await Promise.all(errors)) if (errorCode(error) === 'unavailable') throw error;
+  }
+
+  /** Returns whether the blob was whole, and counts as present again. */
+  async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
+    const { rows, storeAgain } = this.#parts;
+    if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
+    const record = recordIn(bytes, row.offset, object.name)!;
+    const pieces = row.large ? this.#readOwn(decodeOwnObject(record)) : [record.payload];
+    async function* source() {
+      yield* pieces;
+      if (!rows.isAt(hash, row)) throw new CairnError('conflict', 'the blob was deleted or stored again meanwhile');
+    }
+    try {
+      await storeAgain(source(), { expect: toDigest(hash, row.size), part: row.part });
+      return true;
+    } catch (error) {
+      if (['conflict', 'digest_mismatch'].includes(errorCode(error))) return false;
+      throw error;
+    }
   }
 
   /** Where the object itself does not tell. */
@@ -85,23 +111,24 @@ export class ObjectScrubber {
     const record = recordIn(bytes, row.offset, object.name);
     if (record === undefined) return new CairnError('corrupt', `${object.name} is damaged at ${row.offset}`);
     const actual = row.large ? await this.#hashOwn(decodeOwnObject(record)) : digestBlob(record.payload).hash;
-    if (actual !== undefined && hashesEqual(actual, hash)) return undefined;
+    if (hashesEqual(actual, hash)) return undefined;
     return new CairnError('corrupt', `${formatHash(hash)} has other bytes in the bucket`);
   }
 
-  /** Undefined if there are not as many bytes as there should be. */
-  async #hashOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): Promise<BlobHash | undefined> {
+  async #hashOwn(own: ReturnType<typeof decodeOwnObject>): Promise<BlobHash> {
     const hasher = createHasher();
+    for await (const bytes of this.#readOwn(own)) hasher.update(bytes);
+    return hasher.digest().hash;
+  }
+
+  /** Ends early if the object is shorter than the blob, or gone. */
+  async *#readOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): AsyncGenerator<Uint8Array> {
     for (let start = 0; start < size; start += limits.bucketScrubBytesAtOnce) {
       const end = Math.min(size, start + limits.bucketScrubBytesAtOnce);
       const bytes = await this.#parts.objects.get(object, { start, end });
-      if (bytes?.length !== end - start) {
-        hasher.discard();
-        return undefined;
-      }
-      hasher.update(bytes);
+      if (bytes?.length !== end - start) return;
+      yield bytes;
     }
-    return toDigest(hasher.digest().hash, size).hash;
   }
 }
 

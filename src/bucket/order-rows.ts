@@ -8,6 +8,10 @@ import type { KeyValue } from '../meta/kv.js';
 
 /** Which bucket belongs to this metadata. */
 export const storeIdKey: Uint8Array = textKey('bucket/id');
+/** The recent generations of this metadata. */
+export const generationKey: Uint8Array = textKey('bucket/generation');
+/** Present if a session was ended for its silence since the last generation began. */
+export const timedOutKey: Uint8Array = textKey('bucket/timed-out');
 /** Whatever all nodes follow begins so. */
 export const orderPrefix = 'bucket/order/';
 /** Written with every change that nobody may overlook. */

@@ -9,9 +9,11 @@ const recordType = 9;
 const recordVersion = 1;
 const nameAt = hashLength + 8;
 
+export const largeFolder = 'large/';
+
 /** Names are never used twice: a late request to delete the one must not hit the other. */
 export function ownObjectName(session: string, number: number, { hash }: Digest): string {
-  return `large/${session}/${number}-${hashHex(hash)}`;
+  return `${largeFolder}${session}/${number}-${hashHex(hash)}`;
 }
 
 export function ownObjectRecord(digest: Digest, object: string, checksums: Uint8Array): NewRecord {

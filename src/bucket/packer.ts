@@ -13,6 +13,7 @@ import { packedBlobRecord } from '../cas/blob-records.js';
 import { present, textKey } from '../meta/keys.js';
 import type { ObjectStore } from '../objects/object-store.js';
 import { encodeReplaced } from './garbage.js';
+import { type InlineObjects, readInlineObject } from './inline-objects.js';
 import { logName, sessionOf } from './log-names.js';
 import { Contents, encodeLogObject, isPlaced, type LogItem } from './log-object.js';
 import { Mentions, type MentionsParts } from './mentions.js';
@@ -22,7 +23,8 @@ import type { OwnChanges } from './own-changes.js';
 import { recordIn } from './record-in.js';
 
 export interface PackerParts extends MentionsParts {
-  readonly objects: Pick<ObjectStore, 'get' | 'put' | 'delete' | 'list'>;
+  readonly objects: Pick<ObjectStore, 'get' | 'delete' | 'list'>;
+  readonly inline: Pick<InlineObjects, 'put' | 'add'>;
   readonly changes: OwnChanges;
   readonly session: string;
   /** So many remarks must have come before it is looked which are needed. */
@@ -53,7 +55,17 @@ export class Packer {
   /** Packs once, if that is worth it. Returns whether it was. */
   async packSome(): Promise<boolean> {
     const chosen = choosePack(this.#candidates());
-    return chosen.length > 0 ? this.#packAll(chosen) : this.#forgetRemarks();
+    if (chosen.length === 0) return this.#forgetRemarks();
+    try {
+      return await this.#packAll(chosen);
+    } catch (error) {
+      // A full bucket refuses the pack. Objects without live blobs can be replaced without writing to it.
+      const isDead = ({ bytes, contentsBytes, liveBytes }: LogObject & Candidate) =>
+        liveBytes === contentsBytes && bytes > contentsBytes;
+      const [dead] = splitPacks(this.#candidates().filter(isDead));
+      if (dead === undefined) throw error;
+      return this.#packAll(dead);
+    }
   }
 
   /** Returns whether it has looked which remarks are needed. */
@@ -99,7 +111,8 @@ export class Packer {
   }
 
   async #read(object: LogObject): Promise<Source | undefined> {
-    const bytes = await this.#parts.objects.get(object.name);
+    const { kv, objects } = this.#parts;
+    const bytes = (await objects.get(object.name)) ?? (await readInlineObject(kv, object.name));
     if (bytes === undefined) return undefined;
     try {
       return { object, bytes, contents: new Contents(object.name, bytes) };
@@ -110,7 +123,7 @@ export class Packer {
   }
 
   async #pack(sources: readonly Source[], mentions: Mentions | undefined): Promise<boolean> {
-    const { objects, order, changes, session } = this.#parts;
+    const { objects, inline, order, changes, session } = this.#parts;
     // All rows are looked at in one step, that of this revision.
     const revision = order.applied;
     const items = this.#gather(sources, mentions);
@@ -118,7 +131,7 @@ export class Packer {
     const replaces = sources.map(({ object }) => object.name);
     const name = logName(session, `p${++this.#count}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision, replaces }, items);
-    await objects.put(name, [bytes]);
+    const isStored = await inline.put(name, { bytes, contents });
     let isApplied = false;
     order.expect(name, {
       contents,
@@ -127,7 +140,12 @@ export class Packer {
         isApplied = true;
       },
     });
-    const row = { bytes: bytes.length, contentsBytes: contents.length, contents: undefined, packedAt: revision };
+    const row = {
+      bytes: bytes.length,
+      contentsBytes: contents.length,
+      contents: isStored ? undefined : contents,
+      packedAt: revision,
+    };
     try {
       const isMade = await changes.make({
         compares: replaces.map((replaced) => present(objectKey(replaced))),
@@ -143,6 +161,7 @@ export class Packer {
         return false;
       }
       await order.until(() => isApplied);
+      if (!isStored) inline.add(name);
     } finally {
       order.forgetWitness(name);
     }

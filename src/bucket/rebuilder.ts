@@ -5,21 +5,22 @@
 // where it was. Blobs stay deleted if a deletion is found that knew them.
 
 import { type Clock, sleep } from '../base/clock.js';
-import { type BlobHash, hashesEqual, hashKey, hashOfKey } from '../base/digest.js';
+import { type BlobHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { packedBlobRecord } from '../cas/blob-records.js';
-import type { BlobRow } from '../cas/rows/blob-table.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { ObjectStore, StoredObject } from '../objects/object-store.js';
 import type { Deletions } from './deletions.js';
 import { type FindCopyParts, hasCopy, hasObject } from './find-copy.js';
+import type { GenerationFence } from './generation-fence.js';
 import type { Heartbeat } from './heartbeat.js';
 import { takeInventory } from './inventory.js';
-import { noteDifference, readContents } from './leftovers.js';
+import { readContents } from './leftovers.js';
 import { Contents, isPlaced, type LogItem, type PlacedEntry } from './log-object.js';
+import { findLostBlobs, type LostBlob, noteDifference } from './lost-objects.js';
 import type { LogObject } from './object-rows.js';
 import { headKey, noDifference, objectKey } from './order-rows.js';
 import type { OwnChanges } from './own-changes.js';
@@ -33,6 +34,7 @@ export interface RebuilderParts extends FindCopyParts {
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'delete'>;
   readonly order: SharedOrder;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
+  readonly fence: Pick<GenerationFence, 'refuseOtherDeployment' | 'isSuperseded' | 'takeOver'>;
   readonly changes: OwnChanges;
   readonly store: Pick<SessionStore, 'takeIn'>;
   readonly deletions: Pick<Deletions, 'delete'>;
@@ -80,11 +82,6 @@ class Unnamed {
     }
   }
 
-  /** Blobs that somebody has deleted, also if they were stored again. */
-  *deleted(): Generator<BlobHash> {
-    for (const key of this.#deletions.keys()) yield hashOfKey(key);
-  }
-
   sort(): this {
     this.objects.sort((a, b) => a.revision - b.revision);
     return this;
@@ -98,12 +95,6 @@ class Unnamed {
   }
 }
 
-/** A blob whose bytes are gone, and where its row says that they are. */
-interface LostBlob {
-  readonly hash: BlobHash;
-  readonly row: BlobRow;
-}
-
 export class Rebuilder {
   readonly #parts: RebuilderParts;
 
@@ -111,21 +102,24 @@ export class Rebuilder {
     this.#parts = parts;
   }
 
-  /** Resolves when the metadata names all that can be read. May be called again after a failure. */
+  /**
+   * Resolves when the metadata names all that can be read. May be called again after a failure. `failed_precondition` while servers
+   * with other metadata use the bucket.
+   */
   async rebuild({
     signal,
     onForgetful = async () => {},
     onFound = () => {},
     onDone = () => {},
   }: RebuildOptions = {}): Promise<Rebuilt> {
-    const { kv, objects } = this.#parts;
+    const { kv, objects, fence } = this.#parts;
+    await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
     const { unnamed, missing, isNewer } = await takeInventory(this.#parts);
-    if (isNewer) await onForgetful();
+    if (isNewer || fence.isSuperseded) await onForgetful();
     const found = await this.#readAll(unnamed, signal);
     onFound(found.objects.reduce((sum, { bytes }) => sum + bytes, 0));
     const isMissing = new Set(missing.map(({ number }) => number));
-    const gone = await this.#findGone(found, isMissing, signal);
     let rebuilt = { blobs: 0, bytes: 0 };
     for (const { name, bytes } of found.objects) {
       refuseWhenCanceled(signal);
@@ -137,8 +131,9 @@ export class Rebuilder {
       onDone(bytes);
     }
     // Not before all is taken in: an object that is not would seem to be older than these deletions.
-    const lost = await this.#forget([...gone, ...(await this.#findRowsInto(isMissing))]);
+    const lost = await this.#forget(await findLostBlobs(this.#parts, isMissing));
     await this.#dropObjects(missing);
+    await fence.takeOver();
     await noteDifference(kv, noDifference);
     return { ...rebuilt, lost };
   }
@@ -187,23 +182,6 @@ export class Rebuilder {
       refuseWhenCanceled(signal);
       await Promise.all(all.slice(at, at + limits.bucketContentsAheadCountMax).map(work));
     }
-  }
-
-  /** The metadata may still know large blobs that were deleted after its backup, and had objects of their own. */
-  async #findGone(
-    found: Unnamed,
-    isMissing: ReadonlySet<number>,
-    signal: AbortSignal | undefined,
-  ): Promise<LostBlob[]> {
-    const [known, gone]: [LostBlob[], LostBlob[]] = [[], []];
-    for (const hash of found.deleted()) {
-      const row = this.#parts.rows.catalog.find(hash);
-      if (row?.large) known.push({ hash, row });
-    }
-    await this.#inSteps(known, signal, async (blob) => {
-      if (!(await hasCopy(this.#parts, blob.hash, isMissing))) gone.push(blob);
-    });
-    return gone;
   }
 
   /** Deletes blobs, but for those that somebody has stored again. Returns how many. */
@@ -269,25 +247,6 @@ export class Rebuilder {
     const own = decodeOwnObject(record);
     const isThere = hashesEqual(own.digest.hash, hash) && (await hasObject(this.#parts.objects, own.object, size));
     return isThere ? { entry: { kind, hash, size, part }, record } : undefined;
-  }
-
-  async #findRowsInto(isMissing: ReadonlySet<number>): Promise<LostBlob[]> {
-    const { catalog } = this.#parts.rows;
-    const found: LostBlob[] = [];
-    if (isMissing.size === 0) return found;
-    for (const damagedOnly of [undefined, true] as const) {
-      let after: BlobHash | undefined;
-      for (let more = true; more; ) {
-        const page = await catalog.list({ after, limit: limits.indexStepRowsMax, damagedOnly });
-        for (const { hash } of page) {
-          const row = catalog.find(hash);
-          if (row !== undefined && isMissing.has(row.segment)) found.push({ hash, row });
-        }
-        after = page.at(-1)?.hash;
-        more = page.length === limits.indexStepRowsMax;
-      }
-    }
-    return found;
   }
 
   /** The metadata names these objects no more. */

@@ -17,7 +17,7 @@ import type { SharedOrder } from './shared-order.js';
 export interface SessionNotesParts {
   readonly order: Pick<SharedOrder, 'catchUp'>;
   readonly rows: ObjectRows;
-  readonly store: Pick<SessionStore, 'openNote'>;
+  readonly store: Pick<SessionStore, 'openNote' | 'catchUp'>;
   readonly writer: Pick<CommitWriter, 'append' | 'waitForRoom'>;
   /** Is told of every note that appears, and has writers of one key wait for each other. */
   readonly commits: CommitQueue;
@@ -36,12 +36,12 @@ export class SessionNotes implements NoteStore {
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const { order, rows } = this.#parts;
+    const { store, rows } = this.#parts;
     const isThere = (key: BlobHash) => {
       const row = rows.catalog.find(key);
       return row?.note === true && !row.damaged;
     };
-    if (!keys.every(isThere)) await order.catchUp();
+    if (!keys.every(isThere)) await store.catchUp();
     const notes: (Uint8Array | undefined)[] = [];
     const countMax = limits.bucketNotesAtOnceCountMax;
     for (let at = 0; at < keys.length; at += countMax) {

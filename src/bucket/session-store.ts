@@ -18,7 +18,7 @@ import type {
 } from '../base/blob-store.js';
 import { refuseMoreCopies } from '../base/copies-min.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../base/digest.js';
-import { assert, CairnError } from '../base/errors.js';
+import { assert, CairnError, errorCode } from '../base/errors.js';
 import { checkExpected } from '../base/expected-blob.js';
 import { limits } from '../base/limits.js';
 import { TurnBudget } from '../base/node/turn-budget.js';
@@ -40,6 +40,7 @@ import { BucketHandle, findOwnObject, isLoss, openPlace } from './blob-reader.js
 import type { CommitWriter } from './commit-writer.js';
 import type { Deletions } from './deletions.js';
 import type { Garbage } from './garbage.js';
+import type { GenerationFence } from './generation-fence.js';
 import type { Heartbeat } from './heartbeat.js';
 import type { Concerned } from './leaving-blobs.js';
 import type { LogItem } from './log-object.js';
@@ -64,6 +65,9 @@ export interface SessionStoreParts {
   readonly reads: OpenReads;
   readonly garbage: Garbage;
   readonly commits: CommitQueue;
+  readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
+  /** Called when an object is found missing. Never rejects. */
+  readonly onLost: () => Promise<void>;
   readonly report: StoreReport;
   /** As in `BlobUse`. */
   readonly want: (hash: BlobHash) => void;
@@ -91,8 +95,10 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreCopies(1, options);
-    const { order, rows, heartbeat } = this.#parts;
+    const { rows, heartbeat, fence } = this.#parts;
     const concerned: Concerned = options.kept || options.held ? 'others' : 'readers';
+    if (concerned === 'others') fence.refuseSuperseded();
+    if (!heartbeat.isValid && concerned === 'readers') await heartbeat.tryToRenew();
     for (let isCaughtUp = false; ; ) {
       const waiting = this.#untilReleased(hashes, concerned);
       if (waiting !== undefined) {
@@ -102,13 +108,21 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       const stats = await rows.catalog.stat(hashes, options);
       for (let i = 0; i < stats.length; i++) if (!stats[i] && isEmptyBlob(hashes[i]!)) stats[i] = { size: 0 };
       if (isCaughtUp || !stats.includes(undefined)) {
-        // A message that was on its way already may be too old.
-        while (!heartbeat.isValid) await heartbeat.beat();
-        return stats;
+        // Like `open`, a reader is told of known blobs also while the metadata is away.
+        if (heartbeat.isValid || concerned === 'readers' || (isCaughtUp && heartbeat.isMetadataFull)) return stats;
       }
-      await order.catchUp();
+      await this.catchUp();
       isCaughtUp = true;
     }
+  }
+
+  /** Like `SharedOrder.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
+  async catchUp(): Promise<void> {
+    const { order, heartbeat } = this.#parts;
+    if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
+      throw new CairnError('unavailable', 'this node cannot reach the metadata');
+    }
+    await order.catchUp();
   }
 
   /** Undefined when no removal holds the blobs back. Then the look at their rows must follow in the same step. */
@@ -138,7 +152,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       const row = rows.catalog.find(hash);
       if (row === undefined || row.note !== note) {
         if (isCaughtUp) return undefined;
-        await order.catchUp();
+        await this.catchUp();
         isCaughtUp = true;
         continue;
       }
@@ -172,7 +186,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Has the copy count as missing, on all nodes. Returns the error for its reader. */
   async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
-    const { rows, order, writer, report } = this.#parts;
+    const { rows, order, writer, fence, onLost, report } = this.#parts;
     const blob = formatHash(hash);
     const isThere = () => rows.isAt(hash, row);
     // If the others have taken this node for dead, they may have deleted what it reads.
@@ -180,12 +194,15 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     if (order.isOver || (isThere() && !(await order.isUpToDate(row.segment, isThere)))) {
       return new CairnError('unavailable', `${blob} has to be opened anew`, { cause: err });
     }
+    // The metadata that is current may have moved the blob.
+    fence.refuseSuperseded();
     const object = rows.object(row.segment);
     if (isThere() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
       report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
       await writer
         .append({ entry: { kind: 'damaged', hash, object: object.name, offset: row.offset } })
         .catch((err: unknown) => report('warn', 'a damaged blob may still be taken for a whole one', { blob, err }));
+      if (errorCode(err) === 'not_found') await onLost();
     }
     return new CairnError('corrupt', `${blob} is damaged`, { cause: err });
   }
@@ -219,13 +236,14 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     const stopWaiting = this.#parts.commits.whenStored(hash, callback);
     const isThere = row !== undefined && !isHidden(row, { kept: true });
     const mayBeTold = this.#parts.heartbeat.isValid && this.#parts.order.leaving.holding([hash], 'others').length === 0;
-    if (isThere && mayBeTold) callback(toDigest(hash, row.size));
+    if (isThere && mayBeTold && !this.#parts.fence.isSuperseded) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
   async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     try {
+      this.#parts.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
       return result(digest, await this.#store(digest, part, () => this.#itemOf(spooled, part)));

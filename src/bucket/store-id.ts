@@ -3,16 +3,19 @@
 
 import { CairnError } from '../base/errors.js';
 import { type Random, uniqueName } from '../base/random.js';
+import type { StoreReport } from '../cas/store-report.js';
 import { absent, prefixRange, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { ObjectStore } from '../objects/object-store.js';
-import { orderPrefix, storeIdKey } from './order-rows.js';
+import { logFolder, sessionOf } from './log-names.js';
+import { lastChangeKey, orderPrefix, storeIdKey } from './order-rows.js';
 
 const storeObject = 'CAIRN';
 
 export interface StoreIdParts {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
-  readonly objects: Pick<ObjectStore, 'get' | 'put'>;
+  readonly objects: Pick<ObjectStore, 'get' | 'put' | 'list'>;
+  readonly report: StoreReport;
   readonly random: Random;
   /** Metadata that knows of no bucket takes this one, with all that it has: somebody is going to rebuild it. */
   readonly takesBucket?: boolean | undefined;
@@ -20,14 +23,14 @@ export interface StoreIdParts {
 
 /** Makes the bucket a store if neither it nor the metadata knows of one. `failed_precondition` if they do not belong together. */
 export async function ensureStoreId(parts: StoreIdParts): Promise<string> {
-  const { kv, objects, random, takesBucket = false } = parts;
+  const { kv, objects, random, report, takesBucket = false } = parts;
   const found = await readBucketId(objects);
   const known = await kv.get(storeIdKey);
   if (known === undefined) {
-    if (found !== undefined && !takesBucket) {
+    if (!takesBucket && (found !== undefined || (await findSession(objects, async () => true)))) {
       throw new CairnError(
         'failed_precondition',
-        `the bucket has blobs that this metadata does not know (store ${found}): use the metadata that they were stored with, ` +
+        `the bucket has blobs that this metadata does not know (store ${found ?? 'unknown'}): use the metadata that they were stored with, ` +
           'or another folder; if that metadata is lost, `cairn rebuild` makes it anew from the bucket',
       );
     }
@@ -46,14 +49,35 @@ export async function ensureStoreId(parts: StoreIdParts): Promise<string> {
     );
   }
   const hasObjects = (await kv.range(prefixRange(textKey(`${orderPrefix}log/`)), { limit: 1 })).items.length > 0;
-  if (hasObjects) {
+  const write = () => objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat 1\n`)]);
+  if (!hasObjects) {
+    await write();
+    return id;
+  }
+  // Sessions have random names, so one that both know identifies the bucket as well as its id does.
+  if (!(await findSession(objects, async (session) => (await kv.get(lastChangeKey(session))) !== undefined))) {
     throw new CairnError(
       'failed_precondition',
-      `the bucket is empty, and this metadata belongs to one with blobs (store ${id}): check its name and prefix`,
+      `the bucket has none of the objects that this metadata names (store ${id}): check its name and prefix`,
     );
   }
-  await objects.put(storeObject, [textKey(`CAIRN bucket\nstore ${id}\nformat 1\n`)]);
+  report('error', `the bucket has lost its object ${storeObject}: remove any lifecycle rule that expires objects`, {});
+  await write().catch((err: unknown) => report('warn', `the object ${storeObject} was not written again`, { err }));
   return id;
+}
+
+/** Whether the log has an object of a session that passes the test. */
+async function findSession(
+  objects: Pick<ObjectStore, 'list'>,
+  test: (session: string) => Promise<boolean>,
+): Promise<boolean> {
+  const tested = new Set<string>();
+  for await (const { name } of objects.list(logFolder)) {
+    const session = sessionOf(name);
+    if (!tested.has(session) && (await test(session))) return true;
+    tested.add(session);
+  }
+  return false;
 }
 
 /** `failed_precondition` if the blobs that this metadata speaks of are in a bucket. For nodes that would not look there. */

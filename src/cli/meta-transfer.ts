@@ -4,6 +4,7 @@
 // belongs to its bucket.
 
 import { CairnError } from '../base/errors.js';
+import { refuseInnerCluster } from '../cluster/nested-clusters.js';
 import { allRows } from '../meta/all-rows.js';
 import { compareKeys, everyKey, isOfAccounts, isOfBucket, keyName } from '../meta/keys.js';
 import type { KvStore, Operation } from '../meta/kv.js';
@@ -52,6 +53,7 @@ export interface ImportSummary {
 export async function importFile(kv: KvStore, path: string, signal: AbortSignal): Promise<ImportSummary> {
   if (path === '-') throw new CairnError('invalid_argument', 'an export is read twice: give the name of its file');
   for await (const _pair of readPairs(path)) refuseWhenAborted(signal);
+  await refuseInnerCluster(kv);
   const summary: ImportSummary = { put: 0, deleted: 0 };
   const writer = new TxnWriter(kv);
   const present = keysOf(kv);
@@ -75,6 +77,7 @@ export async function importFile(kv: KvStore, path: string, signal: AbortSignal)
 
 /** Gives one store the names that another has, and no others. Returns how many keys were different. */
 export async function copyNames(from: KvStore, to: KvStore, signal: AbortSignal): Promise<number> {
+  await refuseInnerCluster(to);
   const writer = new TxnWriter(to);
   let changed = 0;
   for await (const operation of differencesOf(from, to)) {

@@ -5,7 +5,8 @@ import { absent, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 
-const key = textKey('cluster/id');
+export const clusterIdKey = 'cluster/id';
+const key = textKey(clusterIdKey);
 
 /** The same for every node with this metadata, for ever. */
 export async function ensureClusterId(kv: KvStore, random: Random): Promise<string> {

@@ -16,6 +16,7 @@ import { KvState } from '../meta/kv-state.js';
 import { LevelKv } from '../meta/level-kv.js';
 import { MemoryRowDb } from '../meta/memory-row-db.js';
 import type { Members } from '../meta/raft/members.js';
+import { checkEtcdPrefix } from './check-etcd-prefix.js';
 import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
 import { warnIfOpen } from './private-directory.js';
@@ -49,10 +50,13 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
   if (config.meta === 'etcd') {
     // The operators of etcd decide how its history is compacted, since other programs may use it.
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
-    await refuseForgetting(config, kv).catch(async (error) => {
+    try {
+      await checkEtcdPrefix(kv, parts);
+      await refuseForgetting(config, kv);
+    } catch (error) {
       await kv.close();
       throw error;
-    });
+    }
     return { kv: tracedKv(kv, tracer), members: undefined, close: () => kv.close() };
   }
   if (config.store === undefined)

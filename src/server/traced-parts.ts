@@ -26,7 +26,7 @@ export function tracedObjects(objects: ObjectStore, tracer: Tracer | undefined):
     putLarge: traced(tracer, 'object put', (...object) => objects.putLarge(...object)),
     delete: traced(tracer, 'object delete', (names) => objects.delete(names)),
     list: (prefix) => objects.list(prefix),
-    deleteUnfinished: (prefix) => objects.deleteUnfinished(prefix),
+    deleteUnfinished: (...call) => objects.deleteUnfinished(...call),
     close: () => objects.close(),
   };
 }

@@ -28,7 +28,7 @@ async function openUsed() {
   const nodes = await BucketNodes.open({ ...systemClock, monotonic: () => systemClock.monotonic() + skipped });
   const first = await nodes.start();
   const written = [(await first.write(small)).digest, (await first.write(large)).digest];
-  const needed = [...nodes.objects.keys()];
+  const needed = [...nodes.objects.keys()].filter((name) => !name.startsWith('generation/'));
   await first.close();
   const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
   const sweep = async () => {

@@ -8,10 +8,9 @@ import { digestBlob } from '../../src/blake3/hasher.js';
 import type { BucketStore } from '../../src/bucket/bucket-store.js';
 import { nameBehind, orderPrefix } from '../../src/bucket/order-rows.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
-import { BucketNodes } from '../support/bucket-nodes.js';
+import { withTurningNodes } from '../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
-import { TurnClock } from '../support/turn-clock.js';
 
 class Ledger {
   readonly there = new Map<string, Uint8Array>();
@@ -53,19 +52,8 @@ class Ledger {
 const maintained = { maintenanceIntervalMilliseconds: 1000 };
 const isTold = (store: BucketStore) => expect.poll(() => store.difference.forgotten).toBeGreaterThan(0);
 
-async function withNodes(work: (nodes: BucketNodes) => Promise<void>): Promise<void> {
-  const clock = new TurnClock(5);
-  const nodes = await BucketNodes.open(clock);
-  try {
-    await work(nodes);
-  } finally {
-    await nodes.close();
-    clock.stop();
-  }
-}
-
 it('brings back all that metadata from an older backup has forgotten, and deletes nothing before', () =>
-  withNodes(async (nodes) => {
+  withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(1));
     const first = await nodes.start(maintained);
     await ledger.fill(first, 20);
@@ -92,7 +80,7 @@ it('brings back all that metadata from an older backup has forgotten, and delete
   }));
 
 it('makes everything anew from the bucket alone, and leaves deleted what was deleted', () =>
-  withNodes(async (nodes) => {
+  withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(2));
     const first = await nodes.start(maintained);
     await ledger.fill(first, 50);
@@ -108,7 +96,7 @@ it('makes everything anew from the bucket alone, and leaves deleted what was del
   }));
 
 it('says which blobs are nowhere, and forgets them', () =>
-  withNodes(async (nodes) => {
+  withTurningNodes(async (nodes) => {
     const ledger = new Ledger(seededRandom(6));
     const first = await nodes.start();
     await ledger.fill(first, 5);
@@ -122,7 +110,7 @@ it('says which blobs are nowhere, and forgets them', () =>
   }));
 
 it('forgets nothing that a client of another node stores at that moment', () =>
-  withNodes(async (nodes) => {
+  withTurningNodes(async (nodes) => {
     const bytes = seededRandom(6).bytes(100);
     const other = await nodes.start();
     const { digest } = await other.write(bytes);
@@ -132,7 +120,7 @@ it('forgets nothing that a client of another node stores at that moment', () =>
     const put = objects.put.bind(objects);
     let storing: Promise<unknown> | undefined;
     objects.put = async (...object) => {
-      storing ??= other.write(bytes);
+      if (object[0].startsWith('log/')) storing ??= other.write(bytes);
       await new Promise(setImmediate);
       await put(...object);
     };
@@ -143,7 +131,7 @@ it('forgets nothing that a client of another node stores at that moment', () =>
   }));
 
 it('does not take for there what was deleted after the backup', () =>
-  withNodes(async (nodes) => {
+  withTurningNodes(async (nodes) => {
     const bytes = seededRandom(6).bytes(2 * limits.sharedObjectBlobBytesMax);
     const first = await nodes.start(maintained);
     const { digest } = await first.write(bytes);

@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
+import type { Digest } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
 import type { BucketStore } from '../../src/bucket/bucket-store.js';
@@ -19,6 +21,7 @@ import type { RowChange } from '../../src/meta/row-db.js';
 import { MemoryIndex } from './memory-index.js';
 import { MemoryObjectStore } from './memory-object-store.js';
 import { openMemoryKv } from './retained.js';
+import { TurnClock } from './turn-clock.js';
 
 export class BucketNodes {
   readonly objects = new Map<string, Uint8Array>();
@@ -95,6 +98,31 @@ export class BucketNodes {
     await Promise.all(this.#stores.map((store) => store.close()));
     await this.kv.close();
     await rm(this.#directory, { recursive: true, force: true });
+  }
+}
+
+/** Runs with nodes on a clock that skips all waiting. */
+export async function withTurningNodes(work: (nodes: BucketNodes, clock: Clock) => Promise<void>): Promise<void> {
+  const clock = new TurnClock(5);
+  const nodes = await BucketNodes.open(clock);
+  try {
+    await work(nodes, clock);
+  } finally {
+    await nodes.close();
+    clock.stop();
+  }
+}
+
+/** Fails unless every byte of the blob can be read. */
+export async function readWhole(store: BlobStore, { hash, size }: Digest): Promise<void> {
+  const handle = await store.open(hash);
+  if (handle === undefined) throw new Error('the blob is missing');
+  try {
+    for (let start = 0; start < size; start += limits.readBytesMax) {
+      await handle.read({ start, end: Math.min(size, start + limits.readBytesMax) });
+    }
+  } finally {
+    await handle.close();
   }
 }
 

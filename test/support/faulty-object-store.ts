@@ -69,8 +69,8 @@ export class FaultyObjectStore implements ObjectStore {
     return this.#change(() => this.#parts.inner.delete(names));
   }
 
-  deleteUnfinished(prefix: string): Promise<void> {
-    return this.#change(() => this.#parts.inner.deleteUnfinished(prefix));
+  deleteUnfinished(...call: Parameters<ObjectStore['deleteUnfinished']>): Promise<void> {
+    return this.#change(() => this.#parts.inner.deleteUnfinished(...call));
   }
 
   close(): Promise<void> {

@@ -16,6 +16,8 @@ export const bucketLimits = {
   bucketQueueBytesMax: 64 * mib,
   /** What a commit holds stands in the metadata, too, if it has no more bytes than this: then nobody has to fetch it. */
   bucketInlineContentsBytesMax: 4 * kib,
+  /** An object without blobs that the bucket refuses is kept in the metadata instead, up to this size. */
+  bucketInlineObjectBytesMax: 512 * kib,
   /** Objects whose contents are fetched ahead, when a node starts, and when it follows others. */
   bucketContentsAheadCountMax: 32,
   /** How often a node says that it is alive, and for how long it may rely on that. */
@@ -23,6 +25,15 @@ export const bucketLimits = {
   bucketLeaseMilliseconds: 10_000,
   /** Others take it for dead when they have heard nothing for so long, by their own clocks. */
   bucketSilenceMilliseconds: 25_000,
+  /** How long a read waits for a node with an expired lease to reach the metadata. */
+  bucketRenewalMilliseconds: 1000,
+  /** How often a server looks for a probe in the bucket, and how long the server that has stored one waits for a response. */
+  bucketProbePollMilliseconds: 5000,
+  bucketProbeMilliseconds: 15_000,
+  /** Recent generations that the metadata remembers. */
+  bucketGenerationsCountMax: 16,
+  /** How long a reader that finds an object missing waits for the other blobs of that object to be marked as damaged. */
+  bucketLostWaitMilliseconds: 2000,
   /** How long a call waits for the object store and the metadata before it fails with `unavailable`. */
   bucketPatienceMilliseconds: 20_000,
   /** How long it waits for the end of a deletion: somebody who has begun one may have died. */

@@ -84,13 +84,20 @@ async function hasSize(calls: S3Calls, name: string, sizeBytes: number): Promise
   }
 }
 
-/** Removes all uploads of objects whose names begin so. */
-export async function deleteUploads(calls: S3Calls, folder: string, prefix: string): Promise<void> {
+/** See `ObjectStore.deleteUnfinished`. */
+export async function deleteUploads(
+  calls: S3Calls,
+  folder: string,
+  prefix: string,
+  isAbandoned = async (_name: string) => true,
+): Promise<void> {
   for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query; ) {
     const page: UploadsPage = await calls.call({ method: 'GET', query }, readUploads);
     for (const { name, uploadId } of page.uploads) {
       // Not every server looks at the prefix.
-      if (name.startsWith(folder + prefix)) await deleteUpload(calls, name.slice(folder.length), uploadId);
+      if (!name.startsWith(folder + prefix)) continue;
+      const object = name.slice(folder.length);
+      if (await isAbandoned(object)) await deleteUpload(calls, object, uploadId);
     }
     query = page.next && { ...query, ...page.next };
   }

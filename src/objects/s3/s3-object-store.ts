@@ -93,8 +93,8 @@ export class S3ObjectStore implements ObjectStore {
     }
   }
 
-  deleteUnfinished(prefix: string): Promise<void> {
-    return deleteUploads(this.#calls, this.#folder, prefix);
+  deleteUnfinished(prefix: string, isAbandoned?: (name: string) => Promise<boolean>): Promise<void> {
+    return deleteUploads(this.#calls, this.#folder, prefix, isAbandoned);
   }
 
   async close(): Promise<void> {

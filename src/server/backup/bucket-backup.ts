@@ -73,6 +73,7 @@ export async function openBucketBackup(parts: BucketBackupParts): Promise<PlaceS
         : limits.bucketReaderUpkeepMilliseconds,
       findHeld: async () => [],
       use: undefined,
+      isMetadataInBucket: true,
       report: (level, message, details) => logger[level](details, message),
     });
     if (isWritten) {

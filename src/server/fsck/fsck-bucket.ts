@@ -34,6 +34,10 @@ export async function fsckBucket(
         read = bytes;
       },
     });
+    if (store.isSuperseded) {
+      const what = 'it is older than the bucket, or a copy of the metadata that uses the bucket';
+      report({ where: 'the metadata', what, advice: takeBucketsWord });
+    }
     for (const { name } of isNewer ? unnamed : []) {
       report({ where: name, what: 'the metadata has forgotten it', advice: takeBucketsWord });
     }

@@ -1,0 +1,122 @@
+// Metadata that was restored or copied deletes nothing in the bucket.
+
+import { expect, it } from 'vitest';
+import { sleep } from '../../src/base/clock.js';
+import type { Digest } from '../../src/base/digest.js';
+import { limits } from '../../src/base/limits.js';
+import type { BucketStore } from '../../src/bucket/bucket-store.js';
+import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../support/bucket-nodes.js';
+import { seededRandom } from '../support/random.js';
+import { openMemoryKv } from '../support/retained.js';
+
+const maintained = { maintenanceIntervalMilliseconds: 1000 };
+const random = seededRandom(1);
+const large = () => random.bytes(2 * limits.sharedObjectBlobBytesMax);
+const blobObjects = (nodes: BucketNodes) => [...nodes.objects.keys()].filter((name) => /^(log|large)\//.test(name));
+
+async function writeSmall(store: BucketStore, count: number): Promise<Digest[]> {
+  const written: Digest[] = [];
+  for (let i = 0; i < count; i++) written.push((await store.write(random.bytes(100))).digest);
+  return written;
+}
+
+/** A second metadata with the rows that the first has now. */
+async function cloneMetadata(nodes: BucketNodes) {
+  const rows = new MemoryRowDb();
+  await rows.write(await nodes.backUp());
+  return openMemoryKv(rows);
+}
+
+it('deletes nothing of an idle deployment on the word of a copy of its metadata', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const original = await nodes.start(maintained);
+    const written = [...(await writeSmall(original, 8)), (await original.write(large())).digest];
+    const needed = blobObjects(nodes);
+    const kv = await cloneMetadata(nodes);
+    const copy = await nodes.start({ ...maintained, kv });
+    // Enough for a pack, before the original has responded to the probe.
+    await writeSmall(copy, limits.bucketPackObjectsCountMin).catch(() => {});
+    await sleep(clock, 2 * limits.bucketFirstSweepMilliseconds);
+
+    expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
+    await expect(copy.write(random.bytes(10))).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.delete([written.at(-1)!.hash])).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.stat([written[0]!.hash], { kept: true })).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.rebuild()).rejects.toMatchObject({ code: 'failed_precondition' });
+    expect(needed.filter((name) => !nodes.objects.has(name))).toEqual([]);
+    for (const digest of written) await readWhole(copy, digest);
+    await writeSmall(original, 1);
+  }));
+
+it('probes also when a command has ended the sessions in the copy before', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const original = await nodes.start(maintained);
+    await writeSmall(original, 1);
+    const kv = await cloneMetadata(nodes);
+    const command = await nodes.start({ kv, isGuest: true });
+    await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
+    await command.close();
+    const copy = await nodes.start({ ...maintained, kv });
+    await sleep(clock, 2 * limits.bucketProbeMilliseconds);
+    expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
+  }));
+
+it('refuses writes with restored metadata from its first moment, until a rebuild', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start(maintained);
+    const bytes = large();
+    const { digest } = await first.write(bytes);
+    const backup = await nodes.backUp();
+    await first.delete([digest.hash]);
+    const later = await writeSmall(first, 2);
+    await sleep(clock, 10_000);
+    await first.close();
+    await nodes.restore(backup);
+
+    const second = await nodes.start(maintained);
+    // The metadata would say that it is there already.
+    await expect(second.write(bytes)).rejects.toMatchObject({ code: 'unavailable' });
+    expect(() => second.refuseForgetful()).toThrow();
+    const command = await nodes.start({ isGuest: true });
+    expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
+    await command.close();
+    await sleep(clock, 2 * limits.bucketBeatMilliseconds);
+    expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
+    expect((await second.write(bytes)).existed).toBe(false);
+    for (const each of [digest, ...later]) await readWhole(second, each);
+  }));
+
+it('collects nothing with a snapshot that is newer than the last generation, and older than the last write', () =>
+  withTurningNodes(async (nodes) => {
+    const first = await nodes.start(maintained);
+    const { digest } = await first.write(large(), { part: true });
+    const backup = await nodes.backUp();
+    await writeSmall(first, 2);
+    await first.close();
+    await nodes.restore(backup);
+    const second = await nodes.start(maintained);
+    await expect(second.condemn([digest.hash], 'unneeded')).rejects.toMatchObject({ code: 'failed_precondition' });
+  }));
+
+it('goes on deleting after a crash, and keeps few generations', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start(maintained);
+    const written: Digest[] = [];
+    for (let i = 0; i < 4; i++) written.push((await first.write(large())).digest);
+    // What a crash leaves: the session is in the metadata, and the bucket has no mark of its end.
+    const [backup, objects] = [await nodes.backUp(), new Set(nodes.objects.keys())];
+    await first.close();
+    await nodes.restore(backup);
+    for (const name of nodes.objects.keys()) if (!objects.has(name)) nodes.objects.delete(name);
+
+    const servers = [await nodes.start(maintained), await nodes.start(maintained)];
+    for (const [i, { hash }] of written.entries()) {
+      await servers[i % 2]!.delete([hash]);
+      await sleep(clock, 10_000);
+    }
+    const count = (folder: string) => [...nodes.objects.keys()].filter((name) => name.startsWith(folder)).length;
+    expect(count('large/')).toBe(0);
+    expect(count('generation/')).toBeLessThanOrEqual(3);
+    expect(servers.map(({ isSuperseded }) => isSuperseded)).toEqual([false, false]);
+  }));
