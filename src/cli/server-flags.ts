@@ -149,9 +149,13 @@ export function addServerFlags(command: Command): void {
   );
   command.option(
     '--peer-advertise <address>',
-    'where they reach this node (default: as in --peers, or where it listens)',
+    'where other members reach this node; may change at a restart (default: as in --peers, or where it listens)',
   );
-  option('--peers <list>', 'NAME=HOST:PORT,… of all who found a raft group, this node included', parseFounders);
+  option(
+    '--peers <list>',
+    'NAME=HOST:PORT,… of the initial Raft members, this node included; later, where to look for members that have moved',
+    parseFounders,
+  );
   repeated('--join <address>', 'join the raft group of the node at this address; repeatable', addressText);
   command.option('--join-secret-file <file>', 'to join a group that has accounts: a copy of raft/SECRET of a member');
   command.option('--peer-tls-cert <file>', "this node's certificate for other nodes, with OU=node, in PEM");

@@ -5,7 +5,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeFileSystem } from '../../src/log/node-file-system.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
-import { RaftNode, type RaftNodeOptions } from '../../src/meta/raft/raft-node.js';
+import { RaftNode, type RaftNodeOptions, type RaftNodeParts } from '../../src/meta/raft/raft-node.js';
 import { freePorts } from './free-ports.js';
 
 export interface StartedNode {
@@ -20,7 +20,12 @@ const silent = { warn: () => {}, info: () => {} };
 type NodeOptions = Partial<RaftNodeOptions> & Pick<RaftNodeOptions, 'name' | 'listen'>;
 
 /** `metadata`: a database for the group to begin with. */
-export async function startNode(directory: string, options: NodeOptions, metadata?: string): Promise<StartedNode> {
+export async function startNode(
+  directory: string,
+  options: NodeOptions,
+  metadata?: string,
+  logger: RaftNodeParts['logger'] = silent,
+): Promise<StartedNode> {
   const node = await RaftNode.open({
     options: { founders: [], join: [], votes: true, tls: undefined, ...options },
     directory: join(directory, options.name),
@@ -28,7 +33,7 @@ export async function startNode(directory: string, options: NodeOptions, metadat
     fs: nodeFileSystem,
     clock: systemClock,
     random: systemRandom,
-    logger: silent,
+    logger,
     onFailed: () => {},
   });
   return { name: options.name, options, node, kv: new RaftKv(node) };

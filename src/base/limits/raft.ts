@@ -46,6 +46,8 @@ export const raftLimits = {
   /** Pause between attempts to found or to join a group; time in which a node must answer the first message. */
   raftJoinMilliseconds: 200,
   raftHelloMillisecondsMax: 1000,
+  /** How often a node without a leader looks for members at other addresses, and one that has moved reports it. */
+  raftAddressMilliseconds: 500,
   /** Entries by which a node may lag when it becomes a voter. */
   raftVoterLagMax: 1000,
   /** Largest message between nodes: room for the largest entry and what accompanies it. */

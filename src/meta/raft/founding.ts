@@ -60,15 +60,21 @@ export class Founders {
   met({ member, groupId, founders, members, hasMetadata }: Omit<Greeting, 'clusterVersion'>): void {
     const { name, id } = member;
     if (!this.names.includes(name) || name === this.#self.name) return;
+    // The first failure is the one that is reported, and this one says more than other `--peers` do.
+    if (groupId !== '') this.#refuseKnownName(member, members);
     if (founders.join() !== this.names.join()) {
       this.#fail(
-        `${name} is to found a group of ${founders.join(', ') || 'nobody'}, this node one of ${this.names.join(', ')}`,
+        groupId === ''
+          ? `the --peers of ${name} are ${founders.join(', ') || 'empty'}, and those of this node ${this.names.join(', ')}: give all the same list`
+          : `${name} is in a group already: start this node with --join ${member.address} instead of --peers`,
       );
       return;
     }
     const before = this.#known.get(name);
     if (before !== undefined && before.id !== id) {
-      this.#fail(`two nodes say that they are ${name}: ${before.id} and ${id}`);
+      this.#fail(
+        `two data directories claim the name ${name}, at ${before.address} and at ${member.address}: give each node its own --node-id, then restart this one`,
+      );
       return;
     }
     this.#known.set(name, member);
@@ -85,11 +91,18 @@ export class Founders {
     else this.#agreed.delete(name);
   }
 
+  #refuseKnownName({ name, address }: Member, members: readonly Member[]): void {
+    const { name: own, id } = this.#self;
+    if (this.hasMetadata || !members.some((other) => other.name === own && other.id !== id)) return;
+    this.#fail(
+      `${name} is in a group whose member ${own} had another data directory: if that directory is lost, run ` +
+        `\`cairn cluster replace ${own}\` on ${name}, then start this node with --join ${address}`,
+    );
+  }
+
   #metMember(name: string, members: readonly Member[]): void {
     if (this.hasMetadata) {
       this.#fail(`${name} is in a group already, which cannot take over the metadata that this node has from before`);
-    } else if (members.some((other) => other.name === this.#self.name && other.id !== this.#self.id)) {
-      this.#fail(`${name} is in a group with a node of this name: if that has lost its disk, remove it there first`);
     } else if (members.length > 0 && !members.some((other) => other.id === this.#self.id)) this.#hasBegun = true;
   }
 

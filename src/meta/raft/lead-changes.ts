@@ -19,6 +19,9 @@ export async function leadChangeOfMembers(
 ): Promise<void> {
   const { commit, peers } = leader.status();
   for (const { kind, member, versionMax = newestVersion } of changes) {
+    if (kind === 'update' && !group.members.some(({ id }) => id === member.id)) {
+      throw new CairnError('not_found', `${member.name} was removed from the group`);
+    }
     if (kind !== 'remove') refuseNewer(group, member.name, versionMax);
     if (kind !== 'voter') continue;
     const match = peers.find(({ id }) => id === member.id)?.match ?? 0;

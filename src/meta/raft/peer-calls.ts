@@ -108,6 +108,28 @@ async function hello(
   return { member, groupId, clusterVersion, founders, ...known };
 }
 
+/** A process of this node's group, and the address at which it has responded. */
+interface Identified {
+  readonly at: string;
+  readonly member: Member;
+  readonly incarnation: string;
+  readonly members: readonly Member[];
+}
+
+/** Who is at these addresses. Leaves out those where no node of this group responds. */
+export async function identify(
+  { links, signal, secret = '' }: PeerWay,
+  addresses: Iterable<string>,
+): Promise<Identified[]> {
+  const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: limits.raftHelloMillisecondsMax };
+  const ask = async (at: string): Promise<Identified[]> => {
+    const { member, groupId, incarnation, members } = await links.clientAt(at).hello({}, options);
+    if (member === undefined || groupId !== secret) return [];
+    return [{ at, member: memberOf(member), incarnation, members: members.map(memberOf) }];
+  };
+  return (await Promise.all([...addresses].map((at) => ask(at).catch(() => [])))).flat();
+}
+
 /** Asks the nodes at these addresses for a change of members, one after the other, until one succeeds. */
 export async function askForChange(
   { links, signal }: PeerWay,
@@ -127,7 +149,12 @@ export async function askForChange(
   throw peerError(failure);
 }
 
-const changeNumbers = { voter: ChangeKind.VOTER, learner: ChangeKind.LEARNER, remove: ChangeKind.REMOVE } as const;
+const changeNumbers = {
+  update: ChangeKind.UPDATE,
+  voter: ChangeKind.VOTER,
+  learner: ChangeKind.LEARNER,
+  remove: ChangeKind.REMOVE,
+} as const;
 
 export function changeRequest(groupId: string, changes: readonly MemberRequest[]) {
   return {

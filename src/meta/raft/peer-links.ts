@@ -3,7 +3,7 @@
 // which the algorithm expects. Other calls are made directly. A peer that vanished silently would hold its
 // connection for ever, so if nothing has come from it for a while, the next message goes over a new connection.
 
-import { type Client, createClient } from '@connectrpc/connect';
+import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -23,12 +23,15 @@ export interface PeerLinksParts {
   /** Identifies this process; made anew at each start. */
   readonly incarnation: string;
   readonly groupId: () => string;
+  readonly ownAddress: () => string;
   /** Undefined if the node is not known. */
   readonly addressOf: (id: NodeId) => string | undefined;
   readonly tls: PeerTls | undefined;
   readonly clock: Clock;
-  /** The stream to a peer has ended with this error. */
+  /** The stream to a peer has ended with this error. Not called again for errors of the same kind until `onRestored` was. */
   readonly onBroken: (to: NodeId, error: unknown) => void;
+  /** A stream to that peer has held again, and the peer has been heard. */
+  readonly onRestored: (to: NodeId) => void;
 }
 
 interface Connection {
@@ -116,6 +119,9 @@ class PeerLink {
   #queue: Message[] = [];
   #queuedBytes = 0;
   #isRunning = false;
+  #openedAt = 0;
+  /** The code of the error that was reported last, while the link is broken. */
+  #failure: Code | undefined;
   #wake: () => void = () => {};
 
   constructor(parts: PeerLinksParts, to: NodeId, address: string, client: () => Client<typeof PeerService>) {
@@ -133,11 +139,15 @@ class PeerLink {
 
   heard(): void {
     this.#aliveAt = this.#parts.clock.monotonic();
+    if (this.#failure === undefined || this.#ending.signal.aborted) return;
+    if (this.#aliveAt - this.#openedAt < limits.raftHelloMillisecondsMax) return;
+    this.#failure = undefined;
+    this.#parts.onRestored(this.#to);
   }
 
   /** Ends the stream; the messages that wait go over a new one. */
   restart(): void {
-    this.heard();
+    this.#aliveAt = this.#parts.clock.monotonic();
     this.#ending.abort();
     this.#wake();
   }
@@ -163,12 +173,15 @@ class PeerLink {
     while (!this.#closing.signal.aborted && this.#queue.length > 0) {
       this.#ending = new AbortController();
       const { signal } = this.#ending;
-      this.heard();
+      this.#openedAt = this.#parts.clock.monotonic();
+      this.#aliveAt = this.#openedAt;
       try {
         await this.#client().exchange(this.#requests(signal), { signal });
       } catch (error) {
         if (!signal.aborted) {
-          this.#parts.onBroken(this.#to, error);
+          const { code } = ConnectError.from(error);
+          if (code !== this.#failure) this.#parts.onBroken(this.#to, error);
+          this.#failure = code;
           // By the time the peer can be reached again, old messages would only delay new ones.
           this.#queue = [];
           this.#queuedBytes = 0;
@@ -181,8 +194,8 @@ class PeerLink {
   }
 
   async *#requests(signal: AbortSignal) {
-    const { id, incarnation, groupId } = this.#parts;
-    yield { hail: { from: BigInt(id), to: BigInt(this.#to), groupId: groupId(), incarnation } };
+    const { id, incarnation, groupId, ownAddress } = this.#parts;
+    yield { hail: { from: BigInt(id), to: BigInt(this.#to), groupId: groupId(), incarnation, address: ownAddress() } };
     while (!signal.aborted) {
       if (this.#queue.length === 0) {
         await new Promise<void>((resolve) => {

@@ -3,6 +3,7 @@
 // can join; the others take members only. `exchange` also refuses a second process that claims the id of a living one.
 
 import { Code, ConnectError, type ServiceImpl } from '@connectrpc/connect';
+import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type {
@@ -19,11 +20,13 @@ import { outcomeMessage } from './command-codec.js';
 import type { Founders } from './founding.js';
 import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
+import type { MemberAddresses } from './member-addresses.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
 import type { SnapshotShelf } from './snapshot-shelf.js';
 
 export interface MemberRequest {
-  readonly kind: 'voter' | 'learner' | 'remove';
+  /** `update` records the member's address, and changes nothing else. */
+  readonly kind: 'voter' | 'learner' | 'remove' | 'update';
   readonly member: Member;
   /** The newest version of entries that a newcomer understands. */
   readonly versionMax?: number | undefined;
@@ -32,6 +35,10 @@ export interface MemberRequest {
 /** What the service needs from its node. */
 export interface PeerHost {
   readonly self: Member;
+  /** Identifies this process; made anew at each start. */
+  readonly incarnation: string;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly addresses: Pick<MemberAddresses, 'report'>;
   /** Undefined until there is a group. */
   readonly group: Group | undefined;
   readonly shelf: SnapshotShelf;
@@ -57,9 +64,16 @@ export interface PeerProgress {
   readonly matchIndex: number;
 }
 
+interface Speaker {
+  readonly id: NodeId;
+  readonly incarnation: string;
+  streams: number;
+  heardAt: number;
+}
+
 export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
   /** The process that speaks for each node at present. */
-  const speakers = new Map<NodeId, { readonly incarnation: string; streams: number }>();
+  const speakers = new Map<NodeId, Speaker>();
 
   const checkGroup = (groupId: string) => {
     if (host.group === undefined) throw refused('unavailable', 'this node belongs to no group yet');
@@ -73,25 +87,42 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
     const { members } = checkGroup(groupId);
     const id = safeNumber(from);
     if (members.length === 0 || members.some((member) => member.id === id)) return id;
-    throw refused('permission_denied', `${from} is no member of this group`);
+    throw refused(
+      'permission_denied',
+      'this node was removed from the group: start it with an empty data directory and --join',
+    );
   };
 
-  const greet = (hail: Hail | undefined): NodeId => {
+  const secondProcess = (id: NodeId) => {
+    const name = host.group?.members.find((member) => member.id === id)?.name ?? 'this node';
+    return refused(
+      'permission_denied',
+      `another process is running as ${name}: stop the one whose data directory is a copy`,
+    );
+  };
+
+  const greet = (hail: Hail | undefined): Speaker => {
     if (hail === undefined) throw refused('invalid_argument', 'a stream begins with a hail');
-    const from = checkMember(hail);
-    if (safeNumber(hail.to) !== host.self.id) throw refused('failed_precondition', 'that node does not live here');
-    const speaker = speakers.get(from);
-    if (speaker !== undefined && speaker.incarnation !== hail.incarnation) {
-      throw refused('permission_denied', `another process speaks for ${from}: an id belongs to one`);
+    const id = checkMember(hail);
+    if (safeNumber(hail.to) !== host.self.id) {
+      throw refused('failed_precondition', `this address belongs to ${host.self.name} now`);
     }
-    if (speaker === undefined) speakers.set(from, { incarnation: hail.incarnation, streams: 1 });
-    else speaker.streams++;
-    return from;
+    const { incarnation, address } = hail;
+    const now = host.clock.monotonic();
+    let speaker = speakers.get(id);
+    if (speaker?.incarnation !== incarnation) {
+      // The stream of a machine that has lost power never ends.
+      if (speaker !== undefined && now - speaker.heardAt <= limits.raftSilenceMilliseconds) throw secondProcess(id);
+      speaker = { id, incarnation, streams: 0, heardAt: now };
+      speakers.set(id, speaker);
+    }
+    speaker.streams++;
+    if (address !== '') host.addresses.report(id, address);
+    return speaker;
   };
 
-  const leave = (from: NodeId) => {
-    const speaker = speakers.get(from);
-    if (speaker !== undefined && --speaker.streams === 0) speakers.delete(from);
+  const leave = (speaker: Speaker) => {
+    if (--speaker.streams === 0 && speakers.get(speaker.id) === speaker) speakers.delete(speaker.id);
   };
 
   return {
@@ -115,11 +146,12 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
         members: (group ?? host.founders).members.map(memberMessage),
         clusterVersion: group?.clusterVersion ?? 0,
         hasMetadata: group === undefined && host.founders.hasMetadata,
+        incarnation: host.incarnation,
       };
     },
 
     async exchange(requests: AsyncIterable<ExchangeRequest>) {
-      let from: NodeId | undefined;
+      let from: Speaker | undefined;
       let greeted: Hail | undefined;
       try {
         for await (const { hail, messages } of requests) {
@@ -129,10 +161,12 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
           }
           // The sender may have been removed since its last request.
           checkMember(greeted);
+          if (speakers.get(from.id) !== from) throw secondProcess(from.id);
+          from.heardAt = host.clock.monotonic();
           for (const wire of messages) {
             const message = messageOf(wire);
             // A message of a kind that this release does not know is dropped, as any message may be.
-            if (message !== undefined && message.from === from && message.to === host.self.id) host.receive(message);
+            if (message !== undefined && message.from === from.id && message.to === host.self.id) host.receive(message);
           }
         }
       } finally {
@@ -206,6 +240,7 @@ const changeKinds: ReadonlyMap<ChangeKind, MemberRequest['kind']> = new Map([
   [ChangeKind.VOTER, 'voter'],
   [ChangeKind.LEARNER, 'learner'],
   [ChangeKind.REMOVE, 'remove'],
+  [ChangeKind.UPDATE, 'update'],
 ]);
 
 const connectCodes = {

@@ -28,6 +28,7 @@ import { readSecretFile, secretPath, writeSecretFile } from './group-secret.js';
 import { KvStateMachine } from './kv-state-machine.js';
 import { leadChangeOfMembers, leadRaiseOfVersion } from './lead-changes.js';
 import { LeaderCalls } from './leader-calls.js';
+import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { openNodeFile, writeNodeFile } from './node-file.js';
 import { changeRequest, groupAnswered } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
@@ -81,6 +82,9 @@ export class RaftNode implements PeerHost {
   #log: RaftLogStore | undefined;
   #machine: KvStateMachine | undefined;
   #driver: RaftDriver<KvOutcome, SnapshotFile> | undefined;
+  readonly incarnation: string;
+  readonly clock: Clock;
+  readonly addresses = new MemberAddresses(() => this.group);
   hasBegun = false;
   self!: Member;
   shelf!: SnapshotShelf;
@@ -88,6 +92,8 @@ export class RaftNode implements PeerHost {
 
   private constructor(parts: RaftNodeParts) {
     this.#parts = parts;
+    this.clock = parts.clock;
+    this.incarnation = Buffer.from(parts.random.bytes(16)).toString('hex');
     // Every call to others while the node comes into its group adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
     this.#leader = new LeaderCalls({
@@ -131,13 +137,14 @@ export class RaftNode implements PeerHost {
     this.#log = store;
     this.#links = new PeerLinks({
       id: identity.id,
-      incarnation: Buffer.from(random.bytes(16)).toString('hex'),
+      incarnation: this.incarnation,
+      ownAddress: () => this.self.address,
       groupId: () => this.group?.groupId ?? '',
       addressOf: (id) => this.#addressOf(id),
       tls: options.tls,
       clock,
-      onBroken: (to, error) =>
-        logger.info({ peer: this.#addressOf(to), err: error }, 'the stream to a node of the group ended'),
+      onBroken: (to, err) => logger.warn({ err }, `${this.#describe(to)} is unreachable, or refuses this node`),
+      onRestored: (to) => logger.info({}, `${this.#describe(to)} is reachable again`),
     });
     this.#listener = await listenToPeers(this, options);
     this.self = {
@@ -171,12 +178,21 @@ export class RaftNode implements PeerHost {
       },
     );
     const { group } = this.#machine;
+    const hints = [...options.founders.map(({ address }) => address), ...options.join];
+    const located = { group: () => this.group!, hints, logger };
+    if (identity.hasBegun) {
+      const start = { incarnation: this.incarnation, isAdvertised: options.advertise !== undefined };
+      this.self = { ...this.self, address: await chooseOwnAddress({ ...located, ...this.#newcomer() }, start) };
+    }
     await writeSecretFile(fs, this.secretPath, { secret: group.groupId, port: this.#listener.port }).catch(
       (err: unknown) => logger.warn({ err }, 'the file with the secret of the group could not be written'),
     );
     if (stored === undefined) {
       if (identity.hasBegun) {
-        throw new CairnError('corrupt', 'this node has lost its log: remove it from its group, and let it join anew');
+        throw new CairnError(
+          'corrupt',
+          `${options.name} has lost its Raft log: run \`cairn cluster replace ${options.name}\` on another node, then start it with an empty data directory and --join`,
+        );
       }
       await store.begin(emptyLog(group));
       await writeNodeFile(fs, directory, { ...identity, hasBegun: true });
@@ -191,6 +207,11 @@ export class RaftNode implements PeerHost {
         onRefused: (err) => logger.info({ err }, 'not taken into the group yet'),
       });
     }
+    void followAddresses({
+      ...{ ...located, ...this.#newcomer(), addresses: this.addresses },
+      hasLeader: () => this.#driver!.leader !== nobody,
+      change: (changes) => this.changeMembers(changes),
+    });
     void settleVote(
       this.#newcomer(),
       () => this.group!,
@@ -281,12 +302,17 @@ export class RaftNode implements PeerHost {
   }
 
   #addressOf(id: NodeId): string | undefined {
-    return (this.group?.members.find((member) => member.id === id) ?? this.#acquaintances.get(id))?.address;
+    return this.addresses.of(id) ?? this.#acquaintances.get(id)?.address;
+  }
+
+  #describe(id: NodeId): string {
+    const member = this.group?.members.find((each) => each.id === id) ?? this.#acquaintances.get(id);
+    return `${member?.name ?? 'a new member'} at ${this.#addressOf(id)}`;
   }
 
   #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
     const address = this.#addressOf(from);
-    if (address === undefined) throw new CairnError('unavailable', `nobody knows where ${from} is`);
+    if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
     const { fs } = this.#parts;
     const target = { fs, directory: this.shelf.directory };
     return fetchSnapshot(this.#links.clientAt(address), { ...this.#asker(), index }, target, this.#closing.signal);

@@ -2,6 +2,7 @@
 
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { beforeEach, expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
 import type { Group } from '../../../src/meta/raft/group.js';
 import { type PeerHost, peerService } from '../../../src/meta/raft/peer-service.js';
@@ -14,6 +15,7 @@ const other = { id: 2, name: 'two', address: '127.0.0.1:2' };
 const group: Group = { ...foundingGroup([1, 2], 1), members: [self, other], groupId: 'ours' };
 
 let host: { group: Group; received: Message[] } & Pick<PeerHost, 'self' | 'proposeHere' | 'progressHere'>;
+let now = 0;
 let client: ReturnType<typeof createClient<typeof PeerService>>;
 
 beforeEach(() => {
@@ -21,6 +23,7 @@ beforeEach(() => {
   host = { self, group, received, proposeHere: async () => undefined, progressHere: () => [] };
   const served = {
     ...host,
+    clock: { monotonic: () => now },
     get group() {
       return host.group;
     },
@@ -93,7 +96,10 @@ it('an id belongs to one process at a time', async () => {
     );
   expect(await claim('b')).toBe('PermissionDenied');
   expect(await claim('a')).toBe('ok');
+  // The first one has vanished without closing its stream.
+  now += limits.raftSilenceMilliseconds + 1;
+  expect(await claim('b')).toBe('ok');
   end();
   expect(await first).toBe('ok');
-  expect(await claim('b')).toBe('ok');
+  expect(await claim('c')).toBe('ok');
 });
