@@ -56,7 +56,9 @@ export function addBlockCommand(program: Command): void {
       run(command, (blocks, context) => show(context, blocks.versions(parseIno(ino), context))),
     );
   addKeepOptions(addSharedOptions(block.command('prune')))
-    .description('remove old versions that no --keep option keeps, and print them; the newest stays')
+    .description(
+      'remove old versions that no --keep option keeps, and print them; the newest stays. The server then deletes the blocks that only they needed',
+    )
     .argument('<ino>', inoHelp)
     .action((ino: string, flags: KeepFlags, command: Command) =>
       run(command, (blocks, context) => {

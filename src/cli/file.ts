@@ -101,7 +101,12 @@ export function addFileCommand(program: Command): void {
         show(context, info, `${info.version}`);
       }),
     );
-  addKeepOptions(add('prune', 'remove old versions that no --keep option keeps, and print them; the newest stays'))
+  addKeepOptions(
+    add(
+      'prune',
+      'remove old versions that no --keep option keeps, and print them; the newest stays. The server then deletes the data that only they needed',
+    ),
+  )
     .argument('<file...>')
     .action((ids: string[], flags: KeepFlags, command: Command) =>
       run(command, async (client, context) => {
@@ -118,7 +123,7 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('rm', 'delete files with all their versions')
+  add('rm', 'delete files with all their versions, for good')
     .argument('<file...>')
     .action((ids: string[], _: object, command: Command) =>
       run(command, async (client) => {

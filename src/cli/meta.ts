@@ -50,7 +50,7 @@ export function addMetaCommand(program: Command): void {
         output.line(`${revision}`);
       }),
     );
-  add('del', 'delete a key; prints how many were there')
+  add('del', 'delete a key, unchecked: the data of a name that is deleted so is collected; prints how many were there')
     .argument('<key>')
     .option('--prefix', 'all keys that begin so')
     .action((key: string, { prefix = false }: { prefix?: boolean }, command: Command) =>
@@ -101,7 +101,10 @@ export function addMetaCommand(program: Command): void {
       }
     }),
   );
-  add('import', 'make the metadata what an export says, and nothing else; while nobody else uses it')
+  add(
+    'import',
+    'replace the metadata by an export, while no client uses it: deletes every file, tree name and pin that the export lacks',
+  )
     .argument('<file>')
     .action((file: string, _: object, command: Command) =>
       run(command, async (kv, { signal, output, json }) => {

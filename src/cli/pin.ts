@@ -35,7 +35,9 @@ export function addPinCommand(program: Command): void {
       }),
     );
   addSharedOptions(pin.command('rm'))
-    .description('remove all pins of a name, or some; what nothing else keeps can then be deleted')
+    .description(
+      'remove all pins of a name, or some; the server then deletes the chunks and named-tree data that only they kept, and a cache may evict the rest',
+    )
     .argument('<name>')
     .argument('[digest...]', treeHelp)
     .action((name: string, texts: string[], _flags: object, command: Command) =>

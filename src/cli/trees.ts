@@ -46,7 +46,9 @@ was the newest when that day ended, in UTC. cairn sync DIRECTORY --name docs sto
       }),
     );
   addSharedOptions(trees.command('rm'))
-    .description('remove names with all their versions, or single versions; blobs stay')
+    .description(
+      'remove names with all their versions, or single versions; the server then deletes the data that nothing else needs',
+    )
     .argument('<name...>', 'docs, or docs@3')
     .action((texts: string[], _flags: object, command: Command) =>
       run(command, async (names, { signal, fail }) => {
@@ -55,7 +57,7 @@ was the newest when that day ended, in UTC. cairn sync DIRECTORY --name docs sto
     );
   addKeepOptions(addSharedOptions(trees.command('prune')))
     .description(
-      'remove old versions that no --keep option keeps, and print them as ls does; the newest stays, and so do blobs',
+      'remove old versions that no --keep option keeps, and print them as ls does; the newest stays. The server then deletes the data that only they needed',
     )
     .argument('<name...>')
     .action((texts: string[], flags: KeepFlags, command: Command) =>

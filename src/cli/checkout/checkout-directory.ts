@@ -11,6 +11,8 @@ import { checkItem, type SymlinkItem, type TreeItem } from '../../tree/tree-item
 import type { TreeReader } from '../../tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
 import { count, formatPath } from '../command/format.js';
+import { readSavedExcludes } from '../sync/saved-excludes.js';
+import { readExcludes } from '../sync/sync-excludes.js';
 import type { Progress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { foldsCase } from './case-folding.js';
@@ -22,6 +24,7 @@ import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
 import { changeAttributes, isTemporaryName, placeSymlink, removeTemporary, temporaryName } from './place-entry.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
+import { SparedEntries } from './spared-entries.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 
 export interface CheckoutSum {
@@ -40,6 +43,8 @@ export interface CheckoutSum {
   extra: number;
   /** Entries that are in the way of the tree's, and that Cairn has not put there. */
   kept: number;
+  /** Entries of the tree that `--exclude` has left out, and entries that `--delete` has spared. */
+  excluded: number;
   failed: number;
 }
 
@@ -52,11 +57,23 @@ export async function checkoutInto(
 ): Promise<CheckoutSum> {
   const { client, signal } = context;
   const concurrency = await client.recommendedConcurrency();
+  const excludes = await readExcludes(flags);
   const root = openRoot(path, flags);
   const directory = root === undefined ? resolve(path) : realpathSync(path);
   const onWarning = (message: string) => context.note(`warning: ${message}`);
-  const record = new CheckoutRecord({ client, signal, directory, tree, items: () => reader.items(), onWarning });
-  const checkout = new Checkout({ context, root, concurrency, flags, reader, record });
+  const spared = new SparedEntries(
+    [excludes, flags.deleteExcluded ? undefined : readSavedExcludes(directory)],
+    flags.dryRun === true,
+  );
+  async function* filtered(onExcluded?: (item: TreeItem) => void) {
+    for await (const item of reader.items()) {
+      if (excludes?.isExcluded(item.path, item.kind === 'directory')) onExcluded?.(item);
+      else yield item;
+    }
+  }
+  const items = excludes === undefined ? () => reader.items() : filtered;
+  const record = new CheckoutRecord({ client, signal, directory, tree, items, onWarning });
+  const checkout = new Checkout({ context, root, concurrency, flags, reader, items, spared, record });
   try {
     await checkout.run();
     return checkout.sum;
@@ -73,6 +90,9 @@ interface CheckoutParts {
   readonly concurrency: number;
   readonly flags: CheckoutFlags;
   readonly reader: TreeReader;
+  /** The items of the tree that are not excluded. */
+  readonly items: (onExcluded: (item: TreeItem) => void) => AsyncIterable<TreeItem>;
+  readonly spared: SparedEntries;
   readonly record: CheckoutRecord;
 }
 
@@ -97,6 +117,7 @@ class Checkout {
       removed: 0,
       extra: 0,
       kept: 0,
+      excluded: 0,
       failed: 0,
     };
     this.sum = { entries, bytes, ...counts };
@@ -118,8 +139,12 @@ class Checkout {
   }
 
   async run(): Promise<void> {
-    const { context, root, flags, record, reader } = this.parts;
-    const steps = walkBeside(reader.items(), {
+    const { context, root, flags, record, items } = this.parts;
+    const onExcluded = (item: TreeItem) => {
+      this.sum.excluded++;
+      if (item.kind === 'file') this.#progress.advance(item.digest.size);
+    };
+    const steps = walkBeside(items(onExcluded), {
       root,
       foldsCase: root !== undefined && (foldsCase(root) ?? (!flags.dryRun && probeCase(root))),
       enter: (parent, name, path, existing) => this.#enter(parent, name, path, existing),
@@ -154,7 +179,16 @@ class Checkout {
       return { item, found: { directory: directory!, name, path: item.path, kind: existing! } };
     });
     const verdicts = await this.#guard.judge(entries);
-    return new Map(places.map((place, i) => [place, verdicts[i]!]));
+    return new Map(places.map((place, i) => [place, this.#unlessSpared(entries[i]!.found, verdicts[i]!)]));
+  }
+
+  #unlessSpared(found: Extra, verdict: Verdict): Verdict {
+    try {
+      if (!this.parts.spared.isAtOrBelow(found)) return verdict;
+    } catch {
+      // A directory that cannot be searched may hold excluded entries.
+    }
+    return { mayGo: false, stamp: undefined, isExcluded: true };
   }
 
   /** Waits until the files under way are finished or given up, so that none stays under its temporary name. */
@@ -175,9 +209,9 @@ class Checkout {
       if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
       if (existing !== undefined) {
         const found = { directory: parent, name, path, kind: existing };
-        const [verdict] = await this.#guard.judge([{ found, item: undefined }]);
-        if (!verdict!.mayGo) {
-          this.#keep(path);
+        const verdict = this.#unlessSpared(found, (await this.#guard.judge([{ found, item: undefined }]))[0]!);
+        if (!verdict.mayGo) {
+          this.#keep(path, verdict);
           return undefined;
         }
         if (dryRun) this.#tell('replace', path);
@@ -209,7 +243,7 @@ class Checkout {
       this.sum.unchanged++;
       if (item.kind === 'file') this.#progress.advance(item.digest.size);
     } else if (verdict?.mayGo === false) {
-      this.#keep(item.path);
+      this.#keep(item.path, verdict);
     } else if (dryRun) {
       // If a directory replaces something, that was printed when the directory was to be entered.
       if (item.kind !== 'directory' || existing === undefined) {
@@ -247,10 +281,20 @@ class Checkout {
     }
   }
 
-  async #settleExtra({ directory, name, path, kind }: Extra): Promise<void> {
+  async #settleExtra(extra: Extra): Promise<void> {
+    const { directory, name, path, kind } = extra;
+    const { spared } = this.parts;
     const { dryRun, delete: removes = false } = this.parts.flags;
     const isLeftover = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
     try {
+      if (removes && !isLeftover && spared.isAtOrBelow(extra)) {
+        this.#kept.add(path);
+        if (spared.has(extra)) this.sum.excluded++;
+        else
+          for (const child of spared.childrenOf(extra))
+            await this.#settleExtra({ ...child, directory: child.directory.retain() });
+        return;
+      }
       if (dryRun) {
         if (removes && !isLeftover) this.#tell('remove', path);
       } else if (isLeftover || removes) {
@@ -276,10 +320,13 @@ class Checkout {
   }
 
   /** Keeps an entry that is in the way, and that Cairn has not put there. */
-  #keep(path: string): void {
+  #keep(path: string, { isExcluded }: Verdict): void {
     this.#kept.add(path);
     if (++this.sum.kept > limits.keptPathsShownCountMax) return;
-    const message = `${formatPath(path)} stays as it is: it was put there or edited by somebody else; --force replaces it`;
+    const why = isExcluded
+      ? 'it is excluded, or holds excluded entries; see --delete-excluded'
+      : 'it was put there or edited by somebody else; --force replaces it';
+    const message = `${formatPath(path)} stays as it is: ${why}`;
     this.parts.context.fail(new CairnError('failed_precondition', message), { path });
   }
 

@@ -3,13 +3,16 @@
 // includes whatever is of another kind than the tree's entry of the same name, and a link that leads elsewhere.
 
 import type { TreeItem } from '../../tree/tree-item.js';
+import type { ExcludeFlags } from '../sync/sync-excludes.js';
 import { type CheckoutRecord, contentOf } from './checkout-record.js';
 import type { Named, Present } from './entry-worker.js';
 import type { EntryWorkers } from './entry-workers.js';
 import { isTemporaryName } from './place-entry.js';
 import type { EntryKind, SafeDirectory } from './safe-directory.js';
 
-export interface CheckoutFlags {
+export interface CheckoutFlags extends ExcludeFlags {
+  /** Do not spare what the last sync of the directory has excluded. */
+  readonly deleteExcluded?: boolean;
   /** Also remove what the tree does not have. */
   readonly delete?: boolean;
   /** Also replace what somebody else has put there. */
@@ -95,4 +98,6 @@ export class CheckoutGuard {
 export interface Verdict {
   readonly mayGo: boolean;
   readonly stamp: string | undefined;
+  /** It stays because of an exclude pattern. */
+  readonly isExcluded?: true;
 }

@@ -12,15 +12,20 @@ import { type NodeSource, TreeReader } from '../../tree/tree-reader.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
 import { count, formatBytes } from '../command/format.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
+import { addExcludeOptions } from '../sync/sync-excludes.js';
 import { type CheckoutSum, checkoutInto } from './checkout-directory.js';
 import type { CheckoutFlags } from './checkout-guard.js';
 
 export function addCheckoutCommand(program: Command): void {
-  addSharedOptions(program.command('checkout'))
+  addExcludeOptions(addSharedOptions(program.command('checkout')), 'neither write nor remove')
     .description('make a directory what a tree says; writes only what differs, and may be interrupted and repeated')
     .argument('<tree>', treeHelp)
     .argument('<directory>', 'made when it is not there')
-    .option('--delete', 'also remove what the tree does not have, whoever put it there')
+    .option('--delete', 'also remove what the tree does not have, whoever put it there, unless it is excluded')
+    .option(
+      '--delete-excluded',
+      'let --delete and --force also remove what the last sync of the directory has excluded',
+    )
     .option('--force', 'also replace what somebody else has put there or edited')
     .option('--dry-run', 'print what would be written, replaced, removed or given its mode or time, and change nothing')
     .addHelpText(
@@ -30,8 +35,8 @@ Existing files are compared by size and hash; what is the same is not touched. W
 or the last sync of the directory has stored, is replaced. Everything else that is in the way, such as a file that somebody has
 edited, stays without --force: it is named, and the exit code is 1. What the tree does not have stays, unless --delete is given.
 With --delete that is also what is of another kind than the tree's entry of the same name, such as a directory in the place of
-a file. Nothing outside the directory is ever written or removed;
-symbolic links inside it are not followed.
+a file. What the last sync of the directory by this user has excluded is neither removed nor replaced.
+Nothing outside the directory is ever written or removed; symbolic links inside it are not followed.
 Files get the times of a tree that has them; see cairn sync --times.`,
     )
     .action((tree: string, directory: string, flags: CheckoutFlags, command: Command) =>
@@ -75,6 +80,7 @@ function summary(sum: CheckoutSum, seconds: number, { dryRun }: CheckoutFlags): 
     ...(sum.timesChanged > 0 ? [`${sum.timesChanged} given their time`] : []),
     ...(sum.removed > 0 ? [`${sum.removed} removed`] : []),
     ...(sum.kept > 0 ? [`${sum.kept} kept as they are`] : []),
+    ...(sum.excluded > 0 ? [`${sum.excluded} excluded`] : []),
     ...(sum.failed > 0 ? [`${sum.failed} failed`] : []),
   ];
   const extra = sum.extra > 0 ? `; ${count(sum.extra, 'entry', 'entries')} not in the tree stayed` : '';

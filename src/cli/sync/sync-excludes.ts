@@ -1,12 +1,25 @@
 // Decides which entries of a directory stay out of its tree, by patterns as in a .gitignore at its top.
 
 import { createRequire } from 'node:module';
+import type { Command } from 'commander';
 import type Ignore from 'ignore';
 import { openText, readLines } from '../terminal/read-lines.js';
 
 export interface ExcludeFlags {
   readonly exclude?: readonly string[];
   readonly excludeFrom?: readonly string[];
+}
+
+/** `effect`: what the command does with an entry that matches. */
+export function addExcludeOptions(command: Command, effect: string): Command {
+  const gather = (value: string, before: readonly string[] = []) => [...before, value];
+  return command
+    .option(
+      '--exclude <pattern>',
+      `${effect} what matches, as a line of .gitignore would; ./name is /name; repeatable`,
+      gather,
+    )
+    .option('--exclude-from <file>', 'read such patterns from a file; repeatable', gather);
 }
 
 /** Undefined if nothing is excluded. Patterns from files come first, because later patterns win. */
@@ -24,7 +37,7 @@ export class Excludes {
   /** Rules of the idle patterns, all made positive, which show when one of them matches. */
   #idle: Ignore.Ignore;
 
-  constructor(patterns: readonly string[]) {
+  constructor(readonly patterns: readonly string[]) {
     // Loaded here, because most runs exclude nothing.
     this.#ignore = createRequire(import.meta.url)('ignore') as typeof Ignore;
     this.#rules = this.#ignore(options).add(patterns.map((pattern) => ({ pattern: fromTop(pattern) })));

@@ -18,7 +18,8 @@ import type { Progress } from '../terminal/progress.js';
 import { memoryPath } from './file-memory.js';
 import { syncWithName } from './named-sync.js';
 import { RestlessFiles } from './restless-files.js';
-import { type ExcludeFlags, type Excludes, readExcludes } from './sync-excludes.js';
+import { saveExcludes } from './saved-excludes.js';
+import { addExcludeOptions, type ExcludeFlags, type Excludes, readExcludes } from './sync-excludes.js';
 import { previewSync } from './sync-preview.js';
 import { SyncReader } from './sync-reader.js';
 import { SyncReports } from './sync-reports.js';
@@ -33,17 +34,10 @@ interface SyncFlags extends ExcludeFlags, CopiesFlags {
 }
 
 export function addSyncCommand(program: Command): void {
-  const gather = (value: string, before: readonly string[] = []) => [...before, value];
-  addCopiesOption(addSharedOptions(program.command('sync')))
+  addExcludeOptions(addCopiesOption(addSharedOptions(program.command('sync'))), 'leave out')
     .description('store a directory as a tree, sending only what is missing; prints the tree\'s digest "blake3:<hex>"')
     .argument('<directory>')
     .option('--name <name>', 'give the tree this name, as its next version; see cairn trees')
-    .option(
-      '--exclude <pattern>',
-      'leave out what matches, as a line of .gitignore would; ./name is /name; repeatable',
-      gather,
-    )
-    .option('--exclude-from <file>', 'read such patterns from a file; repeatable', gather)
     .option('--times', 'also store when each file was last modified, which makes another tree; checkout restores it')
     .option('--watch', 'go on, and store the directory again whenever something in it changes')
     .option('--dry-run', 'print what would be uploaded, "upload path" a line, and neither send nor store anything')
@@ -79,7 +73,10 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     const isFirst = last === undefined;
     reports.beginRun();
     last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
-    if (isFirst) warnOfIdle(context, excludes);
+    if (isFirst) {
+      warnOfIdle(context, excludes);
+      rememberExcludes(context, path, excludes);
+    }
     // A program that waits for the digest gets it although the command goes on.
     await context.output.flush();
   };
@@ -159,6 +156,14 @@ function tell(
       `${blobsMissing} blobs missing, ${blobsUploaded} uploaded (${formatBytes(bytesUploaded)}), in ${seconds.toFixed(2)} s${asVersion}`,
   );
   output.line(formatHash(tree));
+}
+
+function rememberExcludes({ note }: CommandContext, path: string, excludes: Excludes | undefined): void {
+  try {
+    saveExcludes(realpathSync(path), excludes);
+  } catch (error) {
+    note(`warning: cannot remember what was excluded, so give the same --exclude to checkout: ${error}`);
+  }
 }
 
 /** Otherwise, a mistyped pattern would go unnoticed, and what it should exclude would be stored. */

@@ -472,3 +472,47 @@ describe('checkout over what is read-only', () => {
     expect(await snapshot(out())).toEqual({ 'd/e/f': '444 new', 'd/same': '644 s', 'd/e/g': '644 g' });
   });
 });
+
+describe('with excluded entries', () => {
+  const write = async (files: Readonly<Record<string, string>>) => {
+    for (const [path, text] of Object.entries(files)) {
+      await mkdir(join(out(path), '..'), { recursive: true });
+      await writeFile(out(path), text);
+    }
+  };
+  const sync = async (...args: readonly string[]) =>
+    (await runCairn(['sync', 'out', ...args], { server: server.url, cwd: work, env: cache() })).stdout.trim();
+  const there = (...paths: readonly string[]) => paths.filter((path) => existsSync(out(path)));
+
+  it('spares what the last sync has excluded, also deep in a directory that goes', async () => {
+    await write({ code: 'one', '.git/HEAD': 'main', '.env': 'secret' });
+    const excludes = ['--exclude', '.git', '--exclude', '.env', '--no-cache'];
+    const first = await sync(...excludes);
+    await write({ 'new/code': 'two', 'new/deep/.env': 'secret', 'other/code': 'three' });
+    await sync(...excludes);
+    const all = ['.git/HEAD', '.env', 'new/deep/.env', 'new/code', 'other'];
+    expect(await checkout(first, ['--delete', '--force'])).toMatchObject({ code: 0, sum: { removed: 2, excluded: 3 } });
+    expect(there(...all)).toEqual(all.slice(0, 3));
+    await checkout(first, ['--delete', '--delete-excluded', '--exclude', '/.env']);
+    expect(there(...all)).toEqual(['.env']);
+  });
+
+  it('replaces neither an excluded file nor a directory that holds one', async () => {
+    await write({ '.env': 'old', place: 'a file', 'cache/file': 'a file' });
+    const first = await sync();
+    for (const path of ['place', 'cache']) await rm(out(path), { recursive: true });
+    await write({ '.env': 'never stored', 'place/.env': 'never stored', cache: 'never stored' });
+    await sync('--exclude', '.env', '--exclude', 'cache');
+    const before = await snapshot(out());
+    expect(await checkout(first, ['--delete', '--force'])).toMatchObject({ code: 1, sum: { kept: 3 } });
+    expect(await snapshot(out())).toEqual(before);
+  });
+
+  it('does not write what its own patterns match', async () => {
+    await write({ code: 'one', 'big/film': 'two' });
+    const tree = await sync();
+    await rm(out(), { recursive: true });
+    expect(await checkout(tree, ['--exclude', 'big/'])).toMatchObject({ code: 0, sum: { written: 1, excluded: 1 } });
+    expect(there('code', 'big')).toEqual(['code']);
+  });
+});
