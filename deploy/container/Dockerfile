@@ -21,8 +21,9 @@ USER node
 VOLUME /data
 EXPOSE 9000
 STOPSIGNAL SIGTERM
+# Liveness: an orchestrator restarts a container that fails this. Load balancers ask /healthz.
 HEALTHCHECK --start-period=60s --interval=15s --timeout=5s \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:9000/healthz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch('http://127.0.0.1:9000/livez').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["cairn"]
 # It starts when there is an account: `docker run -i -v cairn:/data cairn user add root --role admin --data /data` makes the first.
 # Whoever stops the container must give it more than the time to drain: `docker stop --time 60`.

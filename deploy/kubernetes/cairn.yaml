@@ -1,6 +1,6 @@
 # Three servers before a bucket and etcd, which must be there: docs/BUCKET.md says what to set in both. The servers keep nothing that
 # could be lost, so their disks go with them. Change what is marked with <…>, then `kubectl apply -f cairn.yaml`. The servers start
-# when the job has made the first account.
+# when the job has made the first account. Before you delete a pod yourself, ask `cairn cluster ok-to-stop cairn-0`.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -9,6 +9,12 @@ stringData:
   AWS_ACCESS_KEY_ID: <key of the bucket>
   AWS_SECRET_ACCESS_KEY: <its secret>
   AWS_REGION: <its region>
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: cairn-first-account
+stringData:
   ROOT_PASSWORD: <of the first admin>
 ---
 # What all servers are told, in the names of the flags.
@@ -46,13 +52,15 @@ spec:
               cairn serve --config /etc/cairn/cairn.toml --data /tmp/data --node-id cairn-0 &
               server=$!
               # If it cannot start, as without etcd, the command below fails, and the job tries again.
-              while cairn status >/dev/null 2>&1; [ $? -eq 4 ] && kill -0 $server; do sleep 1; done
+              ready='fetch("http://127.0.0.1:9000/healthz").then(({ ok }) => process.exit(ok ? 0 : 1))'
+              until node -e "$ready" 2>/dev/null || ! kill -0 $server; do sleep 1; done
               printf '%s' "$ROOT_PASSWORD" | cairn user add root --role admin
               made=$?
               kill $server && wait
               exit $made
           envFrom:
             - secretRef: { name: cairn }
+            - secretRef: { name: cairn-first-account }
           volumeMounts:
             - { name: config, mountPath: /etc/cairn }
       volumes:
@@ -113,16 +121,17 @@ spec:
             - { name: http, containerPort: 9000 }
           # It first reads where all blobs are: a minute for ten million.
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /livez, port: http }
             periodSeconds: 5
             failureThreshold: 120
           readinessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5
             failureThreshold: 2
-          # A server that cannot write answers /healthz with 503, and is not mended by a restart.
+          # A server that cannot write answers /healthz with 503, and a restart would not help. /livez stays 200.
           livenessProbe:
-            tcpSocket: { port: http }
+            httpGet: { path: /livez, port: http }
+            timeoutSeconds: 5
             periodSeconds: 10
             failureThreshold: 6
           lifecycle:

@@ -12,6 +12,9 @@ const alerts = read('prometheus/alerts.yml');
 const dashboard = read('grafana/cairn.json');
 const unit = read('systemd/cairn.service');
 const pods = read('kubernetes/cairn.yaml');
+const raftUnit = read('systemd/cairn-raft.service');
+const raftSettings = read('systemd/cairn-raft.toml');
+const raftPods = read('kubernetes/cairn-raft.yaml');
 const numberIn = (text: string, before: string) => Number(text.split(before)[1]!.match(/\d+/)![0]);
 
 it('alerts and panels name metrics that there are', () =>
@@ -43,8 +46,11 @@ it('servers are started with flags that there are', async () => {
 
 it('servers get more time to stop than they take to drain', () => {
   expect(numberIn(unit, 'TimeoutStopSec=')).toBeGreaterThan(numberIn(unit, '--drain-seconds'));
-  const pause = numberIn(pods, '[sleep, ');
-  expect(numberIn(pods, 'terminationGracePeriodSeconds')).toBeGreaterThan(numberIn(pods, 'drain-seconds') + pause);
+  expect(numberIn(raftUnit, 'TimeoutStopSec=')).toBeGreaterThan(numberIn(raftSettings, 'drain-seconds'));
+  for (const each of [pods, raftPods]) {
+    const pause = numberIn(each, '[sleep, ');
+    expect(numberIn(each, 'terminationGracePeriodSeconds')).toBeGreaterThan(numberIn(each, 'drain-seconds') + pause);
+  }
 });
 
 it('the container file has nothing that its linter objects to', () => {

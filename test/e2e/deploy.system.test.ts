@@ -106,7 +106,7 @@ describeWith('a running Prometheus', 'prometheus', findProgram('prometheus'), (p
 
 describeWith('systemd', 'systemd-analyze', findProgram('systemd-analyze'), (analyze) => {
   it('takes the units', async () => {
-    const units = ['cairn.service', 'cairn-backup.service', 'cairn-backup.timer'];
+    const units = ['cairn.service', 'cairn-raft.service', 'cairn-backup.service', 'cairn-backup.timer'];
     const paths = units.map((name) => join(projectRoot, 'deploy/systemd', name));
     const { stderr } = await run(analyze, ['verify', '--man=no', ...paths]);
     expect(stderr.split('\n').filter((line) => line.includes('cairn'))).toEqual([]);
