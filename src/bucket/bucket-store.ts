@@ -207,6 +207,11 @@ export class BucketStore implements BlobStore {
   }
 
   /** See `LiveSession`. */
+  purge(): Promise<void> {
+    return this.#change((session) => session.purge());
+  }
+
+  /** See `LiveSession`. */
   check(options: CheckOptions): Promise<Inventory> {
     return this.#call((session) => session.check(options));
   }

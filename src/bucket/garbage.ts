@@ -47,11 +47,19 @@ export class Garbage {
     }
   }
 
-  /** Deletes what nobody reads any more. */
-  async clean(): Promise<void> {
+  /** Whether all is deleted that was discarded here, or replaced on any node, up to this revision. */
+  async isCleanUpTo(revision: number): Promise<boolean> {
+    const { items, more } = await this.#parts.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
+    return !more && [...items, ...this.#discarded].every((each) => each.revision > revision);
+  }
+
+  /** Deletes what nobody reads any more. `ofAll`: also what other nodes look after. */
+  async clean({ ofAll = false } = {}): Promise<void> {
     const { kv, objects, order, fence } = this.#parts;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
-    const replaced = page.items.filter(({ key }) => order.looksAfter(sessionOf(nameBehind(replacedPrefix, key))));
+    const replaced = page.items.filter(
+      ({ key }) => ofAll || order.looksAfter(sessionOf(nameBehind(replacedPrefix, key))),
+    );
     if (replaced.length + this.#discarded.length === 0) return;
     const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
     // A session that began later has never known older objects.

@@ -392,6 +392,26 @@ export class LiveSession {
     await this.#garbage.clean();
   }
 
+  /** Resolves when the bucket has no bytes any more of the blobs that were deleted before the call. For a session that is current. */
+  async purge(): Promise<void> {
+    const { clock } = this.#parts;
+    await this.#order.catchUp();
+    const left = await this.#packer.purge();
+    await this.#sweep();
+    const [revision, end] = [this.#order.applied, clock.monotonic() + limits.bucketLeavingPatienceMilliseconds];
+    while (!(await this.#garbage.isCleanUpTo(revision))) {
+      if (clock.monotonic() >= end) {
+        throw new CairnError('unavailable', 'a server still reads objects with deleted blobs: run the purge again');
+      }
+      await this.#heartbeat.beat();
+      await this.#garbage.clean({ ofAll: true });
+      await sleep(clock, limits.bucketBeatMilliseconds / 4);
+    }
+    if (left === 0) return;
+    const message = `${left} objects with deleted blobs have damaged ones, too: delete those or store them again, then repeat the purge`;
+    throw new CairnError('corrupt', message);
+  }
+
   /** All calls must have ended. */
   async close(): Promise<void> {
     const { isWhole, isOver } = this.#order;

@@ -14,8 +14,9 @@ import { present, textKey } from '../meta/keys.js';
 import type { ObjectStore } from '../objects/object-store.js';
 import { encodeReplaced } from './garbage.js';
 import { type InlineObjects, readInlineObject } from './inline-objects.js';
+import { readContents } from './leftovers.js';
 import { logName, sessionOf } from './log-names.js';
-import { Contents, encodeLogObject, isPlaced, type LogItem } from './log-object.js';
+import { Contents, type Entry, encodeLogObject, isPlaced, type LogItem } from './log-object.js';
 import { Mentions, type MentionsParts } from './mentions.js';
 import type { LogObject } from './object-rows.js';
 import { encodeObjectRow, headKey, objectKey, replacedKey } from './order-rows.js';
@@ -68,6 +69,25 @@ export class Packer {
     }
   }
 
+  /** Packs every object that holds bytes of deleted or replaced blobs, whichever node looks after it. Returns how many are left. */
+  async purge(): Promise<number> {
+    const { objects, rows } = this.#parts;
+    const dead: (LogObject & Candidate)[] = [];
+    for (const object of this.#measured(({ bytes, contentsBytes }) => bytes > contentsBytes)) {
+      const isDead = (entry: Entry) => {
+        const row = rows.catalog.find(entry.hash);
+        return isPlaced(entry) && (row?.segment !== object.number || row.offset !== entry.offset);
+      };
+      const contents = await readContents(objects, object.name);
+      if ([...(contents?.entries() ?? [])].some(isDead)) dead.push(object);
+    }
+    for (const some of splitPacks(dead)) {
+      // One object that cannot be packed must not keep the others.
+      if (!(await this.#packAll(some))) for (const one of some) await this.#packAll([one]);
+    }
+    return dead.filter(({ name }) => rows.has(name)).length;
+  }
+
   /** Returns whether it has looked which remarks are needed. */
   async #forgetRemarks(): Promise<boolean> {
     const { rows, remarksMin } = this.#parts;
@@ -101,13 +121,16 @@ export class Packer {
   }
 
   #candidates(): (LogObject & Candidate)[] {
-    const { order, rows } = this.#parts;
-    return [...rows.objects()]
-      .filter(({ name }) => !this.#spared.has(name) && order.looksAfter(sessionOf(name)))
-      .map((object) => ({
-        ...object,
-        liveBytes: object.contentsBytes + rows.catalog.usage.blobBytes(object.number),
-      }));
+    const { order } = this.#parts;
+    return this.#measured(({ name }) => !this.#spared.has(name) && order.looksAfter(sessionOf(name)));
+  }
+
+  #measured(isWanted: (object: LogObject) => boolean): (LogObject & Candidate)[] {
+    const { rows } = this.#parts;
+    return [...rows.objects()].filter(isWanted).map((object) => ({
+      ...object,
+      liveBytes: object.contentsBytes + rows.catalog.usage.blobBytes(object.number),
+    }));
   }
 
   async #read(object: LogObject): Promise<Source | undefined> {

@@ -14,16 +14,18 @@ interface RebuildFlags {
   readonly data: string;
   readonly json?: boolean;
   readonly meta?: string;
+  readonly purge?: boolean;
 }
 
 export function addRebuildCommand(program: Command): void {
   const command = program
     .command('rebuild')
     .description(
-      'make the index of a stopped store anew from its log; no server may have it open. With --store, take the word of an ' +
-        'object store for which blobs there are, beside its servers',
+      'rebuild the index of a stopped store from its log. With --store, rebuild it from the bucket while its servers run: ' +
+        'removes the blobs whose objects are gone, and takes the bucket away from any other metadata',
     )
     .requiredOption('--data <directory>', 'where the blobs are kept; with --store, a directory that no server uses now')
+    .option('--purge', 'with --store, also rewrite the objects that still hold bytes of deleted blobs')
     .option('--json', 'one JSON object instead of text')
     .action((_flags: object, rebuild: Command) => {
       // First, since that also reads what a configuration file says.
@@ -33,18 +35,22 @@ export function addRebuildCommand(program: Command): void {
   addBucketFlags(command);
 }
 
-async function run({ data, json = false, meta }: RebuildFlags, config: ServerConfig | undefined): Promise<void> {
+async function run(
+  { data, json = false, meta, purge = false }: RebuildFlags,
+  config: ServerConfig | undefined,
+): Promise<void> {
   try {
     // Loaded here, because most commands do not need it.
     const { rebuildBucket, rebuildIndex } = await loadServer(() => import('../server/rebuild.js'));
     if (config === undefined) {
+      if (purge) throw new CairnError('invalid_argument', '--purge needs --store');
       const { blobs, bytes } = await rebuildIndex(data);
       await print(json ? `${JSON.stringify({ blobs, bytes })}\n` : `${blobs} blobs, ${formatBytes(bytes)}\n`);
     } else {
       // Other metadata would take the bucket away from the servers that have it.
       if (meta === undefined)
         throw new CairnError('invalid_argument', 'say where the metadata of the servers is: --meta');
-      const rebuilt = await rebuildBucket(config);
+      const rebuilt = await rebuildBucket(config, { purge });
       await print(json ? `${JSON.stringify(rebuilt)}\n` : describe(rebuilt));
     }
     process.exitCode = exitCodes.ok;

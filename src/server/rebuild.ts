@@ -43,8 +43,11 @@ export interface RebuiltBucket extends StoreUsage {
   readonly isTrusted: boolean;
 }
 
-/** Has the metadata name all that a bucket has. Servers may go on meanwhile, if the metadata knows the bucket. */
-export function rebuildBucket(config: ServerConfig): Promise<RebuiltBucket> {
+/**
+ * Has the metadata name all that a bucket has. Servers may go on meanwhile, if the metadata knows the bucket.
+ * `purge`: also erases the bytes of deleted blobs.
+ */
+export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Promise<RebuiltBucket> {
   return withBucket(config, { takesBucket: true }, async ({ store, knownMetadata }) => {
     let isTrusted = true;
     const onForgetful = async () => {
@@ -52,6 +55,7 @@ export function rebuildBucket(config: ServerConfig): Promise<RebuiltBucket> {
       await distrustMetadata(knownMetadata);
     };
     const { blobs: found, bytes: foundBytes, lost } = await store.rebuild({ onForgetful });
+    if (purge) await store.purge();
     return { ...(await store.usage()), found, foundBytes, lost, isTrusted };
   });
 }

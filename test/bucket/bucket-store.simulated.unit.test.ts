@@ -21,11 +21,11 @@ itRandom('tells one story on all nodes, and loses nothing', 5, (random) => live(
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'nobody looks at the end of the order', seed: 47 },
-    { bug: 'a node takes itself for alive for ever', seed: 28 },
-    { bug: 'changes are made twice', seed: 55 },
+    { bug: 'nobody looks at the end of the order', seed: 48 },
+    { bug: 'a node takes itself for alive for ever', seed: 33 },
+    { bug: 'changes are made twice', seed: 59 },
     { bug: 'deletions wait for nobody', seed: 19 },
-    { bug: 'objects are deleted at once', seed: 361 },
+    { bug: 'objects are deleted at once', seed: 429 },
     { bug: 'all deletions are forgotten', seed: 5 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();

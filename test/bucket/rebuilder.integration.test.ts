@@ -144,3 +144,19 @@ it('does not take for there what was deleted after the backup', () =>
     expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 1 });
     expect((await second.write(bytes)).existed).toBe(false);
   }));
+
+it('erases the bytes of deleted blobs from shared objects in a purge, beside a running server', () =>
+  withTurningNodes(async (nodes) => {
+    const ledger = new Ledger(seededRandom(7));
+    const server = await nodes.start(maintained);
+    const secret = Buffer.from('a secret that has leaked');
+    const [{ digest }] = await Promise.all([server.write(secret), ledger.fill(server, 3)]);
+    await server.delete([digest.hash]);
+    const isInBucket = () => [...nodes.objects.values()].some((bytes) => Buffer.from(bytes).includes(secret));
+    const command = await nodes.start({ isGuest: true });
+    await command.rebuild();
+    expect(isInBucket()).toBe(true);
+    await command.purge();
+    expect(isInBucket()).toBe(false);
+    expect(await ledger.findMissing(server)).toEqual([]);
+  }));
