@@ -28,7 +28,7 @@ export interface GenerationFenceParts extends GenerationsParts {
   readonly isOff: boolean;
 }
 
-export const supersededMessage =
+const supersededMessage =
   'this metadata is older than the bucket, or is a copy of the metadata that uses it, so the server is read-only: ' +
   'if the metadata was restored and no other deployment uses the bucket, run `cairn rebuild` with the flags of a server';
 
@@ -142,7 +142,7 @@ export class GenerationFence {
     const { kv, order, report } = this.#parts;
     const found = await this.#generations.compare();
     const { recorded, foreign, isUnchanged } = found;
-    if (foreign.length > 0 && !this.#isSuperseded) report('error', supersededMessage, { generations: foreign });
+    if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
     this.#isSuperseded = foreign.length > 0;
     this.#newest = recorded.at(-1);
     if (this.#isSuperseded && order.difference.forgotten === 0) {

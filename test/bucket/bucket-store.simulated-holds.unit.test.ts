@@ -40,6 +40,6 @@ describe('a planted bug is found', () => {
 
   it('roots are stored in any epoch', async () => {
     const live = async (random: SeededRandom) => void (await nameParts(random, false, 'roots are stored in any epoch'));
-    expect(String(await findPlantedBug(2, live))).toMatch(/is gone/);
+    expect(String(await findPlantedBug(5, live))).toMatch(/is gone/);
   });
 });

@@ -20,7 +20,6 @@ import { outcomeMessage } from './command-codec.js';
 import type { Founders } from './founding.js';
 import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
-import type { MemberAddresses } from './member-addresses.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
 import type { SnapshotShelf } from './snapshot-shelf.js';
 
@@ -38,7 +37,7 @@ export interface PeerHost {
   /** Identifies this process; made anew at each start. */
   readonly incarnation: string;
   readonly clock: Pick<Clock, 'monotonic'>;
-  readonly addresses: Pick<MemberAddresses, 'report'>;
+  readonly addresses: { report(id: NodeId, address: string): void };
   /** Undefined until there is a group. */
   readonly group: Group | undefined;
   readonly shelf: SnapshotShelf;

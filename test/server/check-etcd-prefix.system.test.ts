@@ -3,18 +3,18 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { systemClock } from '../../../src/base/clock.js';
-import { errorCode } from '../../../src/base/errors.js';
-import { systemRandom } from '../../../src/base/random.js';
-import { copyNames, exportLines, importFile } from '../../../src/cli/meta-transfer.js';
-import { ensureClusterId } from '../../../src/cluster/cluster-id.js';
-import { EtcdKv } from '../../../src/meta/etcd/etcd-kv.js';
-import { textKey } from '../../../src/meta/keys.js';
-import { checkEtcdPrefix } from '../../../src/server/check-etcd-prefix.js';
-import { putOne } from '../../conformance/kv-kit.js';
-import { etcdProgram, startEtcd } from '../../support/etcd.js';
-import { withDirectory } from '../../support/local-store.js';
-import { describeWith } from '../../support/shared.js';
+import { systemClock } from '../../src/base/clock.js';
+import { errorCode } from '../../src/base/errors.js';
+import { systemRandom } from '../../src/base/random.js';
+import { copyNames, exportLines, importFile } from '../../src/cli/meta-transfer.js';
+import { ensureClusterId } from '../../src/cluster/cluster-id.js';
+import { EtcdKv } from '../../src/meta/etcd/etcd-kv.js';
+import { textKey } from '../../src/meta/keys.js';
+import { checkEtcdPrefix } from '../../src/server/check-etcd-prefix.js';
+import { putOne } from '../conformance/kv-kit.js';
+import { etcdProgram, startEtcd } from '../support/etcd.js';
+import { withDirectory } from '../support/local-store.js';
+import { describeWith } from '../support/shared.js';
 
 describeWith('in one etcd', 'etcd', etcdProgram, (program) => {
   it('refuses a new cluster inside or around another, and keeps those that exist from deleting each other', () =>
