@@ -129,7 +129,7 @@ const placelessMessages: Partial<Record<ErrorCode, string>> = {
 export function publicMessage(error: unknown): string {
   if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
   const placeless = error.message.includes('/') ? placelessMessages[error.code] : undefined;
-  return placeless ?? shortened(error.message);
+  return error.publicMessage ?? placeless ?? shortened(error.message);
 }
 
 /** Messages quote their callers' input, which may be long. The result has no lone surrogates, which no protocol can send. */

@@ -43,6 +43,8 @@ export interface ErrorSubject {
 export class CairnError extends Error {
   override readonly name = 'CairnError';
   readonly subject: ErrorSubject | undefined;
+  /** What remote callers read instead of a message that names places behind the server. */
+  declare readonly publicMessage?: string;
 
   constructor(
     readonly code: ErrorCode,

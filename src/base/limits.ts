@@ -13,6 +13,7 @@ import { connectionsLimits } from './limits/connections.js';
 import { diskLimits } from './limits/disk.js';
 import { filesLimits } from './limits/files.js';
 import { gatewayLimits } from './limits/gateway.js';
+import { healthLimits } from './limits/health.js';
 import { httpLimits } from './limits/http.js';
 import { http2Limits } from './limits/http2.js';
 import { lmofLimits } from './limits/lmof.js';
@@ -42,6 +43,7 @@ export const limits = {
   ...diskLimits,
   ...filesLimits,
   ...gatewayLimits,
+  ...healthLimits,
   ...httpLimits,
   ...http2Limits,
   ...lmofLimits,

@@ -3,29 +3,34 @@
 import { Argument, type Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import type { OrderedStatus, ServerClusterInfo, ServerNode } from '../client/cluster-client.js';
+import type { OrderedStatus, ServerNode } from '../client/cluster-client.js';
 import type { Member } from '../client/member-client.js';
 import { encodeSettings, settingsKey } from '../cluster/settings.js';
 import { textKey } from '../meta/keys.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { digestHelp } from './command/digest-argument.js';
-import { count, formatBytes, parseCount } from './command/format.js';
+import { parseDuration } from './command/duration.js';
+import { formatBytes, parseCount } from './command/format.js';
 import { loadServer } from './command/load-server.js';
+import { clusterStatus, okToStop } from './status/cluster-status.js';
 
 export function addClusterCommand(program: Command): void {
   const cluster = program
     .command('cluster')
     .description(
-      'the nodes: status, nodes, maintenance, drain, forget, replace, mend, accept-loss, replicas; their raft group: the others',
+      'the nodes: status, ok-to-stop, nodes, maintenance, drain, forget, replace, mend, accept-loss, replicas; their raft group: the others',
     );
   const add = (name: string, description: string) => addSharedOptions(cluster.command(name)).description(description);
 
-  add('status', 'say whether all nodes are well, and how full they are').action((_: object, command: Command) =>
-    runCommand(command, async ({ client, signal, output, json }) => {
-      const info = await (await client.cluster()).info(signal);
-      output.line(json ? JSON.stringify(info) : infoText(info));
-    }),
+  add('status', 'say whether the cluster is well, and what to do if not').action((_: object, command: Command) =>
+    runCommand(command, clusterStatus),
   );
+  add('ok-to-stop', 'exit with 0 if a node can be stopped now without a loss of quorum or of access to a blob')
+    .argument('[node]', 'its --node-id; by default the server that is asked')
+    .option('--wait <time>', 'keep checking for this long, such as 10m', parseDuration)
+    .action((node: string | undefined, { wait = 0 }: { wait?: number }, command: Command) =>
+      runCommand(command, (context) => okToStop(context, node, 1000 * wait)),
+    );
   add('nodes', 'print "node<tab>status<tab>address<tab>roles<tab>used<tab>capacity<tab>zone" for every node').action(
     (_: object, command: Command) =>
       runCommand(command, async (context) => {
@@ -100,14 +105,6 @@ export function addClusterCommand(program: Command): void {
 
 /** Loaded when it is needed: it loads what servers know of copies. */
 const copies = () => import('./cluster-copies.js');
-
-function infoText(info: ServerClusterInfo): string {
-  const { clusterName, isHealthy, totalNodes, onlineNodes, usedBytes, capacityBytes, groupsBehind } = info;
-  const nodes = `${count(totalNodes, 'node', 'nodes')}, ${onlineNodes} online`;
-  const space = `${formatBytes(usedBytes)} of ${formatBytes(capacityBytes)} used`;
-  const copies = groupsBehind === 0 ? '' : `; ${count(groupsBehind, 'group lacks', 'groups lack')} copies`;
-  return `${clusterName} is ${isHealthy ? 'healthy' : 'degraded'}: ${nodes}; ${space}${copies}`;
-}
 
 function showNode({ output, json }: CommandContext, node: ServerNode): void {
   const { nodeId, status, address, roles, zone, isOnline, heartbeat } = node;

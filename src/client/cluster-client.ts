@@ -1,15 +1,18 @@
 // The nodes of the cluster behind a server, over ClusterService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
+import type { Condition, HealthReport } from '../base/health.js';
 import { limits } from '../base/limits.js';
 import {
   ClusterService,
+  type Condition as ConditionMessage,
   type NodeStats as Message,
   type Node,
   NodeRole,
   NodeStatus,
 } from '../gen/cairn/v1/cluster_service_pb.js';
+import { Health, HealthCheckResponse_ServingStatus as ServingStatus } from '../gen/grpc/health/v1/health_pb.js';
 import { toCairnError } from './error-codes.js';
 
 /** What a node tells with each heartbeat. */
@@ -51,6 +54,8 @@ export interface ServerClusterInfo {
   readonly steward: string;
   /** Groups of blobs of which some node still has to get copies; 0 when all copies are there. */
   readonly groupsBehind: number;
+  /** Absent from servers before 0.3.0. */
+  readonly health?: HealthReport;
 }
 
 /** What an operator can order for a node. */
@@ -63,20 +68,50 @@ interface ForSteward {
 
 export class ClusterClient {
   readonly #service: Client<typeof ClusterService>;
+  readonly #health: Client<typeof Health>;
 
   /** The caller closes the connection. */
   constructor(transport: Transport) {
     this.#service = createClient(ClusterService, transport);
+    this.#health = createClient(Health, transport);
   }
 
   async info(signal?: AbortSignal): Promise<ServerClusterInfo> {
     const info = await called(this.#service.getClusterInfo({}, signal && { signal }));
     const { clusterName, healthy, totalNodes, onlineNodes, capacityBytes, usedBytes, stewardNodeId } = info;
-    const { groupsBehind } = info;
+    const { groupsBehind, health } = info;
     return {
       ...{ clusterName, isHealthy: healthy, totalNodes, onlineNodes, steward: stewardNodeId, groupsBehind },
       ...{ capacityBytes: Number(capacityBytes), usedBytes: Number(usedBytes) },
+      ...(health && {
+        health: {
+          state: health.state,
+          parts: health.parts,
+          conditions: health.conditions.map(decodeCondition),
+        } as HealthReport,
+      }),
     };
+  }
+
+  /** The conditions of the node that responds. A server before 0.3.0 reports only whether it is ready. */
+  async nodeConditions(signal?: AbortSignal): Promise<Condition[]> {
+    const options = signal && { signal };
+    try {
+      return (await called(this.#service.getNodeHealth({}, options))).conditions.map(decodeCondition);
+    } catch (error) {
+      if (errorCode(error) !== 'unimplemented') throw error;
+      const { status } = await called(this.#health.check({}, options));
+      return status === ServingStatus.SERVING ? [] : [notReady];
+    }
+  }
+
+  /**
+   * What would fail if the node were stopped now; no obstacles if nothing would. Without `nodeId`, the node that responds is meant.
+   * Throws `not_found` if there is no such node.
+   */
+  async checkStop(nodeId = '', signal?: AbortSignal): Promise<{ nodeId: string; obstacles: string[] }> {
+    const response = await called(this.#service.checkStop({ nodeId }, signal && { signal }));
+    return { nodeId: response.nodeId, obstacles: response.obstacles };
   }
 
   /** All nodes, in order of names. */
@@ -110,6 +145,17 @@ export class ClusterClient {
     const request = { ...options, nodeId, stats: { ...others, ...bytes } };
     return Number((await called(this.#service.heartbeat(request))).intervalMs);
   }
+}
+
+const notReady: Condition = {
+  ...{ part: 'server', code: 'not_ready', state: 'failing', refusesWrites: true },
+  message: 'the server runs an earlier release, and refuses writes',
+  advice: 'read its log',
+};
+
+function decodeCondition({ part, code, state, message, advice, nodeId, refusesWrites }: ConditionMessage): Condition {
+  const condition = { part, code, state, message, advice } as Condition;
+  return { ...condition, ...(nodeId !== '' && { node: nodeId }), ...(refusesWrites && { refusesWrites }) };
 }
 
 const statuses: Readonly<Record<NodeStatus, ServerNode['status']>> = {

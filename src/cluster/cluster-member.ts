@@ -36,7 +36,7 @@ export class ClusterMember implements StewardCalls {
   #running: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #hasJoined = false;
-  #isInTrouble = false;
+  #trouble: { readonly error: unknown; readonly since: number } | undefined;
   /** The last turn that this node gave up because it heard from nobody, and when; undefined once it has heard from somebody again. */
   #stoodBack: { readonly turn: number; readonly at: number } | undefined;
   /** What this node has heard as the steward of `turn`. */
@@ -58,6 +58,11 @@ export class ClusterMember implements StewardCalls {
   /** The name of the steward; undefined while there is none. */
   get stewardId(): string | undefined {
     return this.#stewardship.steward?.nodeId || undefined;
+  }
+
+  /** Why the last heartbeat failed, and since when heartbeats fail, by the monotonic clock. */
+  get trouble(): { readonly error: unknown; readonly since: number } | undefined {
+    return this.#trouble;
   }
 
   /** For transactions of the steward: see `Stewardship.compare`. */
@@ -185,11 +190,11 @@ export class ClusterMember implements StewardCalls {
       let pause: number = limits.heartbeatMilliseconds;
       try {
         pause = await this.#beat(self);
-        if (this.#isInTrouble) onTrouble(undefined);
-        this.#isInTrouble = false;
+        if (this.#trouble !== undefined) onTrouble(undefined);
+        this.#trouble = undefined;
       } catch (error) {
-        if (!this.#isInTrouble) onTrouble(error);
-        this.#isInTrouble = true;
+        if (this.#trouble === undefined) onTrouble(error);
+        this.#trouble = { error, since: this.#trouble?.since ?? clock.monotonic() };
       }
       onAttempt();
       await sleep(clock, pause, signal);

@@ -1,6 +1,7 @@
 // What a face may ask about the machines behind it, and what an operator may tell them. `member-cluster.ts` implements it.
 
 import type { BlobHash } from '../base/digest.js';
+import type { Condition, HealthReport } from '../base/health.js';
 
 export const nodeRoles = ['master', 'datanode'] as const;
 export type NodeRole = (typeof nodeRoles)[number];
@@ -25,9 +26,16 @@ export interface NodeInfo {
 
 export interface ClusterInfo {
   readonly clusterId: string;
-  /** Whether all nodes take writes. */
-  readonly isHealthy: boolean;
   readonly nodes: readonly NodeInfo[];
+}
+
+/** The health of the deployment. Each call checks anew, and takes a few seconds at most. */
+export interface ClusterHealthSource {
+  report(): Promise<HealthReport>;
+  /** The conditions of this node alone. */
+  ownConditions(): Promise<Condition[]>;
+  /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
+  stopObstacles(nodeId: string): Promise<string[]>;
 }
 
 export const recoveryPriorities = ['low', 'normal', 'high'] as const;

@@ -31,8 +31,6 @@ export interface MemberClusterParts {
   readonly keepers?: Pick<Cluster, 'copyCount' | 'keepersOf'> | undefined;
   /** Of this node, now. */
   readonly stats: () => Promise<NodeStats>;
-  /** Whether this node's store still takes writes, maintenance aside. */
-  readonly takesWrites: () => boolean;
   /** As `Cluster.refuseWrites`. */
   readonly refuseWrites: () => void;
   /** Chunks of all files, each counted as often as files list it. */
@@ -47,13 +45,12 @@ export class MemberCluster implements Cluster {
   }
 
   async info(): Promise<ClusterInfo> {
-    const { clusterId, nodeId, member, stats, takesWrites, chunkCount } = this.#parts;
+    const { clusterId, nodeId, member, stats, chunkCount } = this.#parts;
     const [known, own] = await Promise.all([member.known(), stats()]);
     const nodes = known.map((node) => nodeInfo(node, node.nodeId === nodeId ? own : node.heartbeat?.stats));
     const [alone] = nodes;
     return {
       clusterId,
-      isHealthy: takesWrites() && nodes.every(({ state }) => state === 'online'),
       // A node alone has the chunks of all files, and tells them apart from other blobs.
       nodes: alone !== undefined && nodes.length === 1 ? [{ ...alone, chunkCount: await chunkCount() }] : nodes,
     };

@@ -69,6 +69,10 @@ export class Evictor implements Quota {
   #cursor: BlobHash | undefined;
   /** Until then nothing more can go: the last round found too little. */
   #hopelessUntil = 0;
+  /** Why the last round failed; undefined if it did not. */
+  #failure: Error | undefined;
+  /** The size of the blob that was refused last; 0 once a blob was taken. */
+  #refusedBytes = 0;
   #round: Promise<void> | undefined;
   #cancel = () => {};
   #isClosed = false;
@@ -115,12 +119,19 @@ export class Evictor implements Quota {
     return store.liveBytes + this.#deadBytes > highPart * this.bytesMax;
   }
 
+  /** Undefined while eviction keeps up. `isFull`: the blob that was refused last would still be refused. */
+  get obstacle(): { readonly isFull: boolean; readonly error: Error | undefined } | undefined {
+    return this.isCrowded ? { isFull: !this.#hasRoom(this.#refusedBytes), error: this.#failure } : undefined;
+  }
+
   makeRoom(bytes: number): Promise<void> | undefined {
     return this.#hasRoom(bytes) ? undefined : this.#makeRoom();
   }
 
   take(bytes: number): void {
-    if (!this.#hasRoom(bytes)) throw this.#refusal(bytes);
+    const hasRoom = this.#hasRoom(bytes);
+    this.#refusedBytes = hasRoom || bytes > fullPart * this.bytesMax ? 0 : bytes;
+    if (!hasRoom) throw this.#refusal(bytes);
     this.#takenBytes += bytes;
   }
 
@@ -146,7 +157,15 @@ export class Evictor implements Quota {
   #makeRoom(): Promise<void> {
     if (this.#isClosed || this.#parts.promises.now < this.#hopelessUntil) return Promise.resolve();
     this.#round ??= this.#evict(this.#stores!)
-      .catch(this.#parts.onFailed)
+      .then(
+        () => {
+          this.#failure = undefined;
+        },
+        (error: Error) => {
+          this.#failure = error;
+          this.#parts.onFailed(error);
+        },
+      )
       .finally(() => {
         this.#round = undefined;
       });

@@ -9,7 +9,7 @@ import type { Tracer } from '../base/tracer.js';
 import { readStoreId } from '../cas/store-file.js';
 import { ClusterClient } from '../client/cluster-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
-import { type NodeRole, nodeRoles, type RecoveryTask } from '../cluster/cluster.js';
+import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../cluster/cluster.js';
 import { ensureClusterId } from '../cluster/cluster-id.js';
 import { ClusterMember } from '../cluster/cluster-member.js';
 import { MemberCluster, type MemberClusterParts } from '../cluster/member-cluster.js';
@@ -25,6 +25,8 @@ import { noteStore } from '../replication/lost-store.js';
 import { placementKey } from '../replication/placement.js';
 import type { ServerConfig } from './config.js';
 import { followNodes, type OpenedNodes } from './follow-nodes.js';
+import type { HealthMonitor } from './health/health-monitor.js';
+import { membershipCheck } from './health/metadata-checks.js';
 import type { createLogger } from './logger.js';
 
 type Logger = ReturnType<typeof createLogger>;
@@ -58,12 +60,14 @@ export async function openNodes(parts: OpenNodesParts): Promise<OpenedNodes & { 
 }
 
 export interface ClusterComposeParts
-  extends Pick<MemberClusterParts, 'stats' | 'takesWrites' | 'refuseWrites' | 'chunkCount' | 'keepers'> {
+  extends Pick<MemberClusterParts, 'stats' | 'refuseWrites' | 'chunkCount' | 'keepers'> {
   /** Undefined where there is nothing to move. */
   readonly rebalancing: Rebalancing | undefined;
   readonly mend: RecoveryParts['mend'];
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
   readonly opened: OpenedNodes;
+  readonly health: ClusterHealthSource;
+  readonly monitor: Pick<HealthMonitor, 'add'>;
   readonly logger: Logger;
   readonly store: BlobStore;
   readonly kv: KvStore;
@@ -98,6 +102,7 @@ export async function composeCluster(parts: ClusterComposeParts): Promise<Cluste
       else logger.warn({ err }, 'this node cannot take part in its cluster at present');
     },
   });
+  parts.monitor.add(membershipCheck(member, rows, clock));
   const tasks = new Tasks({
     ...{ nodeId, kv, rows, clock },
     onFailed: (err) => logger.warn({ err }, 'the progress of a task was not written'),
@@ -119,7 +124,7 @@ export async function composeCluster(parts: ClusterComposeParts): Promise<Cluste
     cluster,
     tasks,
     service: {
-      ...{ cluster, nodes, member },
+      ...{ cluster, nodes, member, nodeId, health: parts.health },
       replicas: () => (rows.get(placementKey) === undefined ? 0 : (settingsIn(rows)?.replicas ?? 0)),
       groupsBehind: () => countBehind(rows),
       placementEpoch: () => rows.get(placementKey)?.revision ?? 0,

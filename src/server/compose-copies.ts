@@ -85,6 +85,7 @@ export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swe
   /** What references need, here or in the whole cluster. */
   readonly referenced: Pick<ReferencedBlobs, 'find'>;
   readonly isReplicated: boolean;
+  readonly map: FollowedMap;
   /** Has a hold that a client has begun here count wherever it asks for parts, until the returned function is called. */
   shareHold(): Promise<() => void>;
   readonly sweeps: Sweeps;
@@ -232,6 +233,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       keepersOf: (blob) => (isReplicated ? map.placement.groups[groupOf(map.placement, blob)]!.replicas : [self]),
     },
     own,
+    map,
     store: {
       stat: (...question) => now().stat(...question),
       open: (hash) => now().open(hash),

@@ -19,6 +19,7 @@ import type { StagingArea } from '../base/staging.js';
 import { NumberedFiles } from '../block/numbered-files.js';
 import { StagingFiles } from '../cas/files/staging-files.js';
 import { MemoryStaging } from '../cas/memory-staging.js';
+import type { ClusterHealthSource } from '../cluster/cluster.js';
 import { MaintenanceStore } from '../cluster/maintenance-store.js';
 import { FileCatalog } from '../file/file-catalog.js';
 import { FileService } from '../file/file-service.js';
@@ -36,6 +37,7 @@ import type { Copies } from './compose-copies.js';
 import type { ServerConfig } from './config.js';
 import { readDocument } from './documents.js';
 import type { OpenedNodes } from './follow-nodes.js';
+import type { HealthMonitor } from './health/health-monitor.js';
 import type { createLogger } from './logger.js';
 import { nodeStats } from './node-stats.js';
 import { readPageDocument, readPageFile } from './page-files.js';
@@ -62,7 +64,8 @@ export interface FilesParts {
   refuseWrites(): void;
   /** Connections of clients, of all threads. */
   connections(): Promise<number>;
-  takesWrites(): boolean;
+  readonly health: ClusterHealthSource;
+  readonly monitor: Pick<HealthMonitor, 'add'>;
   /** Whether other nodes have the same blobs. */
   isReplicated(): boolean;
   /** Closes what is opened here. */
@@ -91,7 +94,8 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
     budget,
     nodes: opened,
     connections,
-    takesWrites,
+    health,
+    monitor,
     own,
     refuseWrites,
     isReplicated,
@@ -120,7 +124,7 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
   });
   closers.add(() => streams.close());
   const cluster = await composeCluster({
-    ...{ config, opened, logger, store, kv, clock, random, takesWrites, refuseWrites },
+    ...{ config, opened, logger, store, kv, clock, random, health, monitor, refuseWrites },
     ...{ rebalancing: parts.copies?.rebalancing, keepers: parts.copies?.keepers, mend: parts.copies?.mend },
     stats: nodeStats({ store: own, freeBytes, bytesMax: config.cache?.bytesMax, connections, streams }),
     chunkCount: async () => (await files.counts()).chunks,
@@ -147,7 +151,7 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
       ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readPageFile })),
       ...startPageRoutes({ version, readDocument }),
       ...streamRoutes({ streams, store, random }),
-      ...apiV1Routes({ cluster: cluster.cluster, kv, files, uploads, random, version }),
+      ...apiV1Routes({ cluster: cluster.cluster, health, kv, files, uploads, random, version }),
     ],
   };
 }

@@ -27,6 +27,8 @@ import { composeGateways } from './compose-gateways.js';
 import { composeRetention, hasNotes, type RetentionComposition } from './compose-retention.js';
 import { composeScrubber } from './compose-scrubber.js';
 import type { ServerConfig } from './config.js';
+import { composeHealth, diskReporter } from './health/compose-health.js';
+import { HealthMonitor } from './health/health-monitor.js';
 import type { createLogger } from './logger.js';
 import { openBucket } from './open-bucket.js';
 import { openCache } from './open-cache.js';
@@ -46,6 +48,10 @@ export interface ComposeParts {
   workerSnapshots(): Promise<readonly Snapshot[]>;
   /** Workers that have died since the start. */
   workerDeaths(): number;
+  /** By the monotonic clock. */
+  lastWorkerDeathAt(): number | undefined;
+  /** Told which peers the start waits for. */
+  onWaiting(peers: readonly string[]): void;
 }
 
 export interface Composition extends Pick<Faces, 'http' | 'shutdown' | 'listenersFor'> {
@@ -70,9 +76,11 @@ export async function compose(parts: ComposeParts): Promise<Composition> {
 }
 
 async function composeWith(parts: ComposeParts, closers: Closers): Promise<Composition> {
-  const { config, logger, clock, random, tracer, connections, workerSnapshots } = parts;
+  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt, onWaiting } = parts;
   const common = { config, logger, clock, random, tracer };
   const serving = new ServingState();
+  const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
+  closers.add(() => monitor.close());
   const cache = openCache(common);
   const numbers = newSharedNumbers(cache?.promises);
   // Steps before them ask these two, when all is put together or being closed.
@@ -81,15 +89,15 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
 
   // Blobs and metadata. Other nodes may ask before there are clients here.
   const findHeld = async (some: readonly BlobHash[]) => (await retention?.retaining.findHeld(some)) ?? [];
-  const setReadOnly = serving.setReadOnly.bind(serving);
+  const setReadOnly = diskReporter(monitor);
   const { bucket } = config;
   const {
     store: own,
     metadata,
     knownMetadata,
   }: OpenedStores = bucket === undefined
-    ? await openServedStores({ ...common, setReadOnly, quota: cache?.evictor })
-    : await openBucket({ ...common, setReadOnly, bucket, findHeld, use: cache?.use });
+    ? await openServedStores({ ...common, setReadOnly, onWaiting, quota: cache?.evictor })
+    : await openBucket({ ...common, setReadOnly, onWaiting, monitor, bucket, findHeld, use: cache?.use });
   const { kv, members } = metadata;
   closers.add(() => (retention?.retaining ?? own).close());
   closers.add(() => metadata.close());
@@ -122,6 +130,9 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
   const background = new BackgroundTime(clock);
   const scrub = await composeScrubber({ ...common, background, store: own });
   closers.add(() => scrub?.scrubber.close());
+  const health = await composeHealth({
+    ...{ ...common, monitor, serving, own, metadata, nodes, copies, cache, scrub, lastWorkerDeathAt },
+  });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,
@@ -130,6 +141,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
       scrub: scrub && (() => scrub.scrubber.state),
       difference: own instanceof BucketStore ? () => own.difference : undefined,
       cacheReads: own instanceof BucketStore ? () => own.cacheReads : undefined,
+      health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,
       freeBytes: config.store === undefined ? async () => (await diskSpaceOf(config.data)).freeBytes : undefined,
       ignoredTokens: () => tokens.ignoredCount,
@@ -149,7 +161,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
   // Files, trees and streams, over all that lies below.
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
   files = await composeFiles({
-    ...{ ...common, kv, budget, nodes, own, copies, closers, isReplicated },
+    ...{ ...common, kv, budget, nodes, own, copies, closers, isReplicated, health, monitor },
     store: new MeteredStore({ store: retaining, clock, observe: metrics.observeStore }),
     retention: retaining,
     refuseWrites() {
@@ -157,7 +169,6 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
       else nodes.nodes.refuseWrites(config.nodeId);
     },
     connections: async () => connections() + connectionsIn(await workerSnapshots()),
-    takesWrites: () => serving.status === 'serving',
   });
   const { store, cluster, streams } = files;
 

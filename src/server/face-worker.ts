@@ -5,7 +5,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { createPort, type Port } from '../api/port/port.js';
 import { sleep, systemClock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
-import { assert, type ErrorCode } from '../base/errors.js';
+import { assert } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { Outboards } from '../cas/outboards/outboards.js';
@@ -56,7 +56,6 @@ async function run(start: WorkerStart): Promise<void> {
       if (change.kind === 'large-blob-removed') outboards.forget(change.hash).catch(() => {});
     },
     snapshot: () => composition.metrics.snapshot(),
-    setReadOnly: (reason: ErrorCode | undefined) => composition.serving.setReadOnly('owner', reason),
     reloadCertificates: () => tls?.files.reload(),
     writesSettled: ({ blobs, placementRevision }: { blobs: readonly BlobHash[]; placementRevision: number }) =>
       copies?.settled(blobs, placementRevision),

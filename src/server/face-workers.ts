@@ -10,7 +10,7 @@ import { type Snapshot, sumOfCounters } from '../api/http/metrics.js';
 import type { Logger } from '../api/logger.js';
 import { backoff } from '../base/backoff.js';
 import { type Clock, sleep } from '../base/clock.js';
-import { CairnError, type ErrorCode } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { WorkerConfig } from './compose-worker.js';
 import type { ServerConfig } from './config.js';
@@ -53,6 +53,8 @@ interface RunningWorker extends WorkerThread {
 export class FaceWorkers {
   /** Workers that have died since the start. */
   deathsCount = 0;
+  /** By the monotonic clock. */
+  lastDeathAt: number | undefined;
   readonly #parts: FaceWorkersParts;
   /** Undefined at the index of a worker that is starting. */
   readonly #workers: (RunningWorker | undefined)[];
@@ -62,7 +64,6 @@ export class FaceWorkers {
   readonly #waiting: { readonly socket: Socket; readonly address: number }[] = [];
   /** The counters of dead workers, so that the server's counters never decrease. */
   #retired: Promise<Snapshot> = Promise.resolve([]);
-  #readOnly: ErrorCode | undefined;
   #last = 0;
   #isStopping = false;
 
@@ -143,7 +144,6 @@ export class FaceWorkers {
       return;
     }
     this.#workers[index] = worker;
-    worker.link.tell('setReadOnly', this.#readOnly);
     worker.thread.once('exit', () => this.#remove(index, worker));
     for (const { socket, address } of this.#waiting.splice(0)) if (!socket.destroyed) this.give(socket, address);
   }
@@ -155,6 +155,7 @@ export class FaceWorkers {
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
     if (this.#isStopping) return;
     this.deathsCount++;
+    this.lastDeathAt = this.#parts.clock.monotonic();
     void ended.then((error) => this.#replace(index, error));
   }
 
@@ -202,12 +203,6 @@ export class FaceWorkers {
       this.#last = chosen;
       if (this.#workers[chosen]!.sender.send(socket, address)) Atomics.add(held, chosen, 1);
     }
-  }
-
-  /** Tells the workers why the server takes no writes, or, without a reason, that it takes them. */
-  setReadOnly(reason: ErrorCode | undefined): void {
-    this.#readOnly = reason;
-    for (const { link } of this.#running()) link.tell('setReadOnly', reason);
   }
 
   /** The metrics of each worker, and the counters of dead ones. */

@@ -20,6 +20,8 @@ import { refuseBackups } from './backup/saved-metadata.js';
 import { Closers } from './closers.js';
 import type { BucketConfig } from './config.js';
 import { bucketDirectory } from './data-directory.js';
+import type { HealthMonitor } from './health/health-monitor.js';
+import { watchBucket } from './health/watched-bucket.js';
 import { knownMetadataObject } from './known-metadata-object.js';
 import { openMetadata } from './open-metadata.js';
 import type { OpenedStores, OpenStoresParts } from './open-stores.js';
@@ -27,6 +29,8 @@ import { tracedObjects } from './traced-parts.js';
 
 export interface OpenBucketParts extends Omit<OpenStoresParts, 'quota'> {
   readonly bucket: BucketConfig;
+  /** Gets the check of the bucket, once the store is open. */
+  readonly monitor?: Pick<HealthMonitor, 'add'>;
   /** Those of the parts that clients of this node hold, or that work under way on it needs. */
   findHeld(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** As in `LiveSessionParts`. */
@@ -47,7 +51,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
   const { data } = config;
   refuseUnfit(config);
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...surroundings }));
-  const objects = tracedObjects(opened, tracer);
+  const { objects, check } = watchBucket(tracedObjects(opened, tracer), clock);
   const storeFile = await openStoreFile({ fs: nodeFileSystem, directory: data, random });
   const closers = new Closers();
   closers.add(() => storeFile.release());
@@ -61,7 +65,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
       );
     }
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer },
+      ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
       setReadOnly: (reason) => setReadOnly('metadata', reason),
     });
     closers.add(() => metadata.close());
@@ -86,6 +90,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
       report: (level, message, details) => logger[level](details, message),
     });
     closers.add(() => store.close());
+    parts.monitor?.add(check);
     return {
       store,
       metadata: { ...metadata, close: () => closers.close() },

@@ -20,7 +20,7 @@ import { checkEtcdPrefix } from './check-etcd-prefix.js';
 import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
 import { warnIfOpen } from './private-directory.js';
-import { type RaftThread, startRaftThread } from './raft-thread.js';
+import { type RaftThread, type RaftThreadParts, startRaftThread } from './raft-thread.js';
 import { readPem } from './read-pem.js';
 import { tracedKv } from './traced-parts.js';
 
@@ -35,6 +35,8 @@ export interface MetadataParts {
   readonly makeRoom?: (() => Promise<void>) | undefined;
   /** Told why the metadata on this machine takes no writes, and without a reason when it takes them again. */
   readonly setReadOnly?: ((reason: ErrorCode | undefined) => void) | undefined;
+  /** Told repeatedly which peers a Raft group waits for, and of none at the end. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
 }
 
 export interface OpenedMetadata {
@@ -68,7 +70,12 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
   };
   const { kv, members } =
     config.meta === 'raft'
-      ? await openGroup(config, logger, { clock, makeRoom }, () => setReadOnly('storage'))
+      ? await openGroup(
+          config,
+          logger,
+          { clock, makeRoom },
+          { onFailed: () => setReadOnly('storage'), onWaiting: parts.onWaiting },
+        )
       : await openLocal(config, { clock, makeRoom, onTrouble });
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
     logger.warn({ err: error }, 'the history of the metadata was not compacted'),
@@ -132,7 +139,7 @@ async function openGroup(
   { data, nodeId, role, raft }: MetadataParts['config'],
   logger: Logger,
   level: Pick<MetadataParts, 'clock' | 'makeRoom'>,
-  onFailed: () => void,
+  listeners: Pick<RaftThreadParts, 'onFailed' | 'onWaiting'>,
 ): Promise<RaftThread> {
   const { listen, founders, join: addresses, tls } = raft;
   const self = founders.find(({ name }) => name === nodeId);
@@ -158,7 +165,7 @@ async function openGroup(
     await becomeFirstOfMany(kv).finally(() => kv.close());
   }
   const { makeRoom } = level;
-  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeRoom, onFailed });
+  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeRoom, ...listeners });
   if (await hasLocal(data))
     logger.warn({ directory: metadata }, 'this metadata is not that of the group, and is not used');
   return thread;

@@ -16,7 +16,7 @@ import type { KnownMetadataPlace } from '../retain/known-metadata.js';
 import type { ServerConfig } from './config.js';
 import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
 import { trackProgress } from './metadata-progress.js';
-import { type OpenedMetadata, openMetadata } from './open-metadata.js';
+import { type MetadataParts, type OpenedMetadata, openMetadata } from './open-metadata.js';
 
 export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random' | 'fs'> {
   readonly config: ServerConfig;
@@ -24,6 +24,7 @@ export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'cl
   readonly quota?: Quota | undefined;
   /** Told why a part takes no writes, and without a reason when it takes them again. */
   setReadOnly(part: string, reason: ErrorCode | undefined): void;
+  readonly onWaiting?: MetadataParts['onWaiting'];
 }
 
 export interface OpenedStores {
@@ -71,7 +72,7 @@ async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => In
     }));
   try {
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer },
+      ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
       makeRoom: store instanceof LocalStore ? () => store.makeRoom() : undefined,
       setReadOnly: (reason) => setReadOnly('metadata', reason),
     });

@@ -72,5 +72,5 @@ export function tracedListeners<Listeners extends RequestListeners>(
 /** What nodes and monitors ask all the time, and nobody wants to read about. */
 function isRoutine(headers: IncomingHttpHeaders, path: string | undefined): boolean {
   if (headers.traceparent !== undefined) return false;
-  return isForNodes(headers, path) || /^\/(healthz|metrics|grpc\.health\.v1\.Health\/)/.test(path ?? '');
+  return isForNodes(headers, path) || /^\/(healthz|livez|metrics|grpc\.health\.v1\.Health\/)/.test(path ?? '');
 }

@@ -22,6 +22,8 @@ export interface RaftThreadParts {
   readonly makeRoom?: (() => Promise<void>) | undefined;
   /** Called once, when the node takes no more writes, or its thread has ended without being asked to. */
   readonly onFailed: () => void;
+  /** As in `RaftNodeParts`. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** The module that the thread runs; a node of a group unless it is given. */
   readonly script?: URL | undefined;
 }
@@ -32,6 +34,7 @@ export async function startRaftThread({
   logger,
   makeRoom,
   onFailed,
+  onWaiting,
   script,
 }: RaftThreadParts): Promise<RaftThread> {
   const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
@@ -44,6 +47,7 @@ export async function startRaftThread({
     log: ({ level, fields, message }: { level: 'info' | 'warn'; fields: object; message: string }) =>
       logger[level](fields, message),
     makeRoom: () => makeRoom?.(),
+    waiting: (peers: readonly string[]) => onWaiting?.(peers),
     failed(failure: { code: ErrorCode; message: string }) {
       logger.fatal(failure, 'the metadata of this node has failed: restart it when its disk is well');
       fail();

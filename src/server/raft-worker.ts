@@ -22,6 +22,7 @@ export interface RaftWorkerData {
 const { directory, metadata, options } = workerData as RaftWorkerData;
 const stop = new AbortController();
 let kv: RaftKv | undefined;
+let awaited: readonly string[] = [];
 
 const handlers: Record<string, Handlers[string]> = {
   /** Resolves when the node takes part, and can be asked. */
@@ -39,6 +40,10 @@ const handlers: Record<string, Handlers[string]> = {
           warn: (fields, message) => log('warn', fields, message),
         },
         makeRoom: () => link.ask('makeRoom', undefined),
+        onWaiting(peers) {
+          awaited = peers;
+          link.tell('waiting', peers);
+        },
         onFailed: ({ code, message }) => link.tell('failed', { code, message }),
       },
       stop.signal,
@@ -60,7 +65,7 @@ async function untilReadable(node: RaftNode): Promise<void> {
       await node.readable();
       return;
     } catch (err) {
-      log('warn', { err }, 'waiting for a leader of the group');
+      log('warn', { err }, `waiting for a leader of the group; no response from: ${awaited.join(', ') || 'none'}`);
     }
   }
 }

@@ -15,6 +15,7 @@ import { refuseGateways } from './compose-gateways.js';
 import type { Face, ServerConfig } from './config.js';
 import { drainPorts } from './drain.js';
 import { FaceWorkers } from './face-workers.js';
+import { StartingPorts } from './health/starting-ports.js';
 import { listenOn } from './listen-on.js';
 import { createLogger } from './logger.js';
 import { isOutOfReach, nodeUrl } from './node-url.js';
@@ -63,6 +64,8 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   const workerSnapshots = async () => (await stopping.workers?.snapshots()) ?? [];
   const listeners: { face: Face; url: string }[] = [];
   const tracing = await openTracing({ config, logger, clock, random: systemRandom });
+  const starting = new StartingPorts({ config, clock, logger });
+  starting.openLater();
   const composition = await compose({
     config,
     logger,
@@ -72,6 +75,13 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     connections,
     workerSnapshots,
     workerDeaths: () => stopping.workers?.deathsCount ?? 0,
+    lastWorkerDeathAt: () => stopping.workers?.lastDeathAt,
+    onWaiting(peers) {
+      starting.awaited = peers;
+    },
+  }).catch(async (error: unknown) => {
+    await starting.close();
+    throw error;
   });
   const stopping: Stopping = { composition, ports, clock, tracing, doors: [] };
   let fail = (_error: Error) => {};
@@ -95,6 +105,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
         fail(error);
       });
     }
+    await starting.close();
     for (const [index, address] of config.listen.entries()) {
       const bound = await listenOn(stopping.doors[index] ?? ports[index]!, address);
       listeners.push({ face: address.face, url: urlOf(config, address.host, bound) });
@@ -106,6 +117,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     await composition.join(url);
   } catch (error) {
     tls?.files.close();
+    await starting.close();
     await stop(stopping, 0);
     throw error;
   }
@@ -156,7 +168,7 @@ async function startWorkers(
   logger: Logger,
   onFailure: (error: Error) => void,
 ): Promise<void> {
-  const { sharing, serving } = stopping.composition;
+  const { sharing } = stopping.composition;
   if (sharing === undefined) {
     throw new CairnError('failed_precondition', 'workers need blobs in the data directory: say --workers 0');
   }
@@ -169,11 +181,6 @@ async function startWorkers(
   stopping.workers = workers;
   for (const index of config.listen.keys())
     stopping.doors.push(createListener((socket) => workers.give(socket, index), true));
-  const pass = () => {
-    workers.setReadOnly(serving.reason);
-    if (serving.status !== 'draining') serving.changed.addEventListener('abort', pass);
-  };
-  pass();
 }
 
 function urlOf({ tls }: Pick<ServerConfig, 'tls'>, host: string, port: number): string {

@@ -20,11 +20,11 @@ describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
         const { page, complaints } = await openPage(browser, `${group.urlOf('master-1')}/#/cluster`);
         await page.getByText('All nodes are well').waitFor();
         await group.kill('master-3');
-        await page.getByText('1 node is away').waitFor();
+        await page.getByText('the node is offline').waitFor();
         await page.locator('[data-node=master-3]').getByText('offline').waitFor();
         const random = seededRandom(1);
         for (let count = 0; count < 20; count++) await client.put(random.bytes(1000));
-        await page.getByText(/groups? of blobs lacks? a copy/).waitFor();
+        await page.getByText(/have a replica that lacks blobs/).waitFor();
         await group.start('master-3');
         await page.getByText('All copies are there').waitFor();
         await page.getByText('All nodes are well').waitFor();

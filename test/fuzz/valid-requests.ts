@@ -50,7 +50,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
   const save = Buffer.from(`path=/blobs/${hex}&token=none&name=a`);
   const blobRoutes = ['/lfs/{repository...}/objects/{oid}', '/cache/{namespace}/{key...}', '/v1/cache/{hash}'];
   return [
-    ...['/', '/ui/{name}', '/docs/{name}', '/healthz', '/metrics', '/api/v1/openapi.json'],
+    ...['/', '/ui/{name}', '/docs/{name}', '/healthz', '/livez', '/metrics', '/api/v1/health', '/api/v1/openapi.json'],
     ...[
       '/blobs/{hash}',
       '/trees/{tree}.tar',

@@ -91,6 +91,8 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
     heartbeat: 'node',
     watchNodes: 'read',
     getClusterInfo: 'read',
+    getNodeHealth: 'read',
+    checkStop: 'read',
   }),
   ...service(EventService, {
     syncEvents: 'write',

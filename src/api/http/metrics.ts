@@ -12,6 +12,7 @@ import {
   Registry,
 } from 'prom-client';
 import type { StoreUsage } from '../../base/blob-store.js';
+import { type HealthReport, healthStates } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 import type { StoreOperation } from '../../cas/metered-store.js';
 import type { ScrubState } from '../../cas/scrub/scrubber.js';
@@ -30,6 +31,7 @@ export interface MetricsParts {
     readonly difference?: (() => { readonly forgotten: number; readonly missing: number }) | undefined;
     /** How often the cache on the disk had what was read of an object store; undefined where blobs are elsewhere. */
     readonly cacheReads?: (() => { readonly hits: number; readonly misses: number }) | undefined;
+    health(): Promise<HealthReport>;
     /** Whether it takes no writes, as on a full disk. */
     isReadOnly(): boolean;
     /** What the disk of the data directory has left; undefined where there is none. */
@@ -106,6 +108,7 @@ export function createMetrics({ connections, once }: MetricsParts): Metrics {
     gauge('cairn_store_blobs', 'Blobs in the store.', async () => (await once.usage()).blobs);
     gauge('cairn_store_bytes', 'Sum of the sizes of all blobs.', async () => (await once.usage()).bytes);
     gauge('cairn_read_only', '1 while the server takes no writes, as on a full disk.', () => Number(once.isReadOnly()));
+    addHealthGauges(registry, once.health);
     if (freeBytes !== undefined) {
       gauge('cairn_disk_free_bytes', 'What the disk of the data directory has left.', freeBytes);
     }
@@ -174,4 +177,37 @@ export function createMetrics({ connections, once }: MetricsParts): Metrics {
       return (await ofProcess.metrics()) + (await AggregatorRegistry.aggregate(all).metrics());
     },
   };
+}
+
+function addHealthGauges(registry: Registry, read: () => Promise<HealthReport>): void {
+  // The registry collects both gauges at the same time, so they share one report.
+  let reading: Promise<HealthReport> | undefined;
+  const report = () => {
+    reading ??= read().finally(() => {
+      reading = undefined;
+    });
+    return reading;
+  };
+  new Gauge({
+    name: 'cairn_health',
+    help: 'The state of each part: 0 ok, 1 degraded, 2 unknown, 3 failing.',
+    labelNames: ['part'],
+    registers: [registry],
+    async collect() {
+      const { parts } = await report();
+      this.reset();
+      for (const [part, state] of Object.entries(parts)) this.set({ part }, healthStates.indexOf(state));
+    },
+  });
+  new Gauge({
+    name: 'cairn_health_condition',
+    help: '1 for each condition that is not ok. The node is empty for a condition of the whole cluster.',
+    labelNames: ['part', 'code', 'state', 'node'],
+    registers: [registry],
+    async collect() {
+      const { conditions } = await report();
+      this.reset();
+      for (const { part, code, state, node = '' } of conditions) this.set({ part, code, state, node }, 1);
+    },
+  });
 }

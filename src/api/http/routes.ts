@@ -1,6 +1,5 @@
 // The routes of blobs and trees, of health and metrics. Those of files are in `v1/api-v1.ts`.
 
-import type { ErrorCode } from '../../base/errors.js';
 import type { ServingStatus } from '../rpc/serving-state.js';
 import { jsonAnswer } from './answer.js';
 import type { Metrics } from './metrics.js';
@@ -13,7 +12,7 @@ import { deleteBlob, postBlob, putBlob, type WriteBlobParts } from './write-blob
 export interface RoutesParts extends ReadSliceParts, ServeTreeParts, WriteBlobParts {
   readonly metrics: Metrics;
   /** What /healthz says. */
-  readonly serving: { readonly status: ServingStatus; readonly reason?: ErrorCode | undefined };
+  readonly serving: { readonly status: ServingStatus; readonly reason?: string | undefined };
 }
 
 export function routes(parts: RoutesParts): Route[] {
@@ -59,6 +58,13 @@ export function routes(parts: RoutesParts): Route[] {
             return jsonAnswer(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
           },
         },
+      },
+    },
+    {
+      // A restart does not help a server that waits for its peers or has a full disk, so liveness depends on nothing.
+      path: '/livez',
+      methods: {
+        GET: { need: 'public', handle: () => jsonAnswer(200, { status: 'alive' }, { 'cache-control': 'no-store' }) },
       },
     },
     {

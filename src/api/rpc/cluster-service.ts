@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseWhenCanceled } from '../../base/interruptible.js';
 import { limits } from '../../base/limits.js';
-import { type Cluster, type NodeState, nodeRoles } from '../../cluster/cluster.js';
+import { type Cluster, type ClusterHealthSource, type NodeState, nodeRoles } from '../../cluster/cluster.js';
 import type { ClusterMember, KnownNode } from '../../cluster/cluster-member.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
 import {
@@ -15,6 +15,7 @@ import {
   NodeOrder,
   type RegisterNodeRequest,
 } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { toConditionMessage, toHealthMessage } from './health-messages.js';
 import { fromRoleMessage, fromStatsMessage, fromStatusMessage, toNodeMessage } from './node-messages.js';
 import { shortPageCount } from './page-count.js';
 import { decodePageToken, encodePageToken } from './page-token.js';
@@ -23,6 +24,9 @@ import { firstAborted } from './until-aborted.js';
 
 export interface ClusterParts {
   readonly cluster: Pick<Cluster, 'info'>;
+  /** This node. */
+  readonly nodeId: string;
+  readonly health: ClusterHealthSource;
   readonly nodes: Nodes;
   readonly member: Pick<ClusterMember, 'known' | 'register' | 'heartbeat' | 'tellSteward' | 'turn' | 'stewardId'>;
   /** How many nodes keep each blob; 0 where each keeps its own. */
@@ -58,7 +62,7 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
     heartbeat: (request) => heartbeat(parts, request),
     watchNodes: (_request, { signal }) => watchNodes(parts, signal),
     async getClusterInfo() {
-      const info = await parts.cluster.info();
+      const [info, health] = await Promise.all([parts.cluster.info(), parts.health.report()]);
       const sum = (of: (node: (typeof info.nodes)[number]) => number) =>
         info.nodes.reduce((total, node) => total + of(node), 0);
       return {
@@ -71,9 +75,15 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
         usedBytes: BigInt(sum(({ usedBytes }) => usedBytes)),
         replicas: parts.replicas(),
         groupsBehind: parts.groupsBehind(),
-        healthy: info.isHealthy,
+        healthy: health.state === 'ok',
         stewardNodeId: member.stewardId ?? '',
+        health: toHealthMessage(health),
       };
+    },
+    getNodeHealth: async () => ({ conditions: (await parts.health.ownConditions()).map(toConditionMessage) }),
+    async checkStop(request) {
+      const nodeId = request.nodeId || parts.nodeId;
+      return { nodeId, obstacles: await parts.health.stopObstacles(nodeId) };
     },
   };
 }

@@ -1,15 +1,14 @@
-// Which calls this server takes: all; only reads, as long as a part of it cannot write, because its disk is full or has failed;
-// or no new ones, once it drains. A server that drains never takes calls again.
+// The readiness of this server. It takes all calls; or only reads, while a health condition refuses writes; or no new calls, once
+// it drains. A server that drains never takes calls again.
 
 import { setMaxListeners } from 'node:events';
-import type { ErrorCode } from '../../base/errors.js';
 
 export type ServingStatus = 'serving' | 'read_only' | 'draining';
 
 export class ServingState {
   #isDraining = false;
-  /** Why parts of the server take no writes. */
-  readonly #reasons = new Map<string, ErrorCode>();
+  /** The codes of the conditions that refuse writes, by their source. */
+  readonly #reasons = new Map<string, string>();
   #changed = forMany();
 
   get status(): ServingStatus {
@@ -18,7 +17,7 @@ export class ServingState {
   }
 
   /** Why there are only reads; of several reasons the one that has lasted longest. */
-  get reason(): ErrorCode | undefined {
+  get reason(): string | undefined {
     return this.#reasons.values().next().value;
   }
 
@@ -28,7 +27,7 @@ export class ServingState {
   }
 
   /** A part of the server takes no writes for this reason; without one, it takes them again. */
-  setReadOnly(part: string, reason: ErrorCode | undefined): void {
+  setReadOnly(part: string, reason: string | undefined): void {
     const before = this.reason;
     if (reason === undefined) this.#reasons.delete(part);
     else this.#reasons.set(part, reason);

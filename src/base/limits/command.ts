@@ -74,12 +74,8 @@ export const commandLimits = {
   commandLoginSeconds: 90 * 24 * 3600,
   /** How long `cairn status` waits for a slow answer: longer than the server itself waits for a leader. */
   statusMillisecondsMax: 20_000,
-  /**
-   * A disk is reported as nearly full below this many free bytes, or
-   * below one part in this many of the stored and free bytes together.
-   */
-  scarceDiskBytes: gib,
-  scarceDiskParts: 20,
+  /** The same for a server that is not ready: longer than the server waits for other nodes in a health report. */
+  unreadyStatusMillisecondsMax: 6000,
   /** Lines that `cairn missing` looks up together. */
   missingLinesCountMax: 8192,
 

@@ -4,14 +4,7 @@ import { type BlobHash, type Digest, formatHash, parseHash } from '../../base/di
 import { CairnError } from '../../base/errors.js';
 import { escapeControls } from '../terminal/escape-controls.js';
 
-const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-
-export function formatBytes(bytes: number): string {
-  let unit = 0;
-  let value = bytes;
-  for (; value >= 1024 && unit < units.length - 1; unit++) value /= 1024;
-  return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
-}
+export { count, formatBytes } from '../../base/quantities.js';
 
 /** `blake3:<hex> <size>` */
 export function formatDigest(digest: Digest): string {
@@ -34,11 +27,6 @@ export function parseCount(text: string, what: string): number {
     throw new CairnError('invalid_argument', `${what} ${JSON.stringify(text)} is no whole number`);
   }
   return value;
-}
-
-/** A number with what it counts. */
-export function count(number: number, one: string, many: string): string {
-  return `${number} ${number === 1 ? one : many}`;
 }
 
 /** Shows a path or other name as it is; as a JSON string if something in it could be mistaken for other output. */

@@ -3,6 +3,7 @@
 
 import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
+import type { HealthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom } from '../../base/random.js';
 import type { Caller } from '../../client/account-client.js';
@@ -14,22 +15,27 @@ import { textOf } from '../../client/files/read-body.js';
 import type { Connection } from '../command/connection.js';
 
 export interface ServerState {
-  readonly health: Health;
-  readonly version: string;
+  readonly readiness: Readiness;
+  readonly health: HealthReport | CairnError;
+  /** Undefined while the server starts. */
+  readonly version: string | undefined;
   readonly caller: Caller | CairnError;
   readonly stored: Stored | CairnError;
   /** The node that leads where the metadata is kept; empty while there is none. */
   readonly leader: string | CairnError;
-  /** Undefined while there is no leader to ask. */
-  readonly disk: Disk | CairnError | undefined;
+  /** Undefined while the metadata cannot be read. */
+  readonly totals: Totals | CairnError | undefined;
 }
 
-const healthStatuses = ['serving', 'read_only', 'draining'] as const;
+const readinessStatuses = ['serving', 'read_only', 'draining', 'starting'] as const;
 
-export interface Health {
-  readonly status: (typeof healthStatuses)[number];
-  /** Why it is `read_only`: the code of an error. */
+/** The body of /healthz. */
+export interface Readiness {
+  readonly status: (typeof readinessStatuses)[number];
+  /** Why it is `read_only`: the code of a condition. */
   readonly reason?: string;
+  /** The peers that it waits for while it is `starting`. */
+  readonly waiting_for?: readonly string[];
 }
 
 interface Stored {
@@ -42,11 +48,10 @@ interface Stored {
   readonly bucket?: { readonly forgotten: number; readonly missing: number } | undefined;
 }
 
-interface Disk {
+interface Totals {
   readonly files: number;
   readonly freeBytes: number;
-  /** Nodes that take nothing new because an operator has said so. */
-  readonly inMaintenance: readonly string[];
+  readonly nodes: number;
 }
 
 /** Fails like any call if no server answers, or another program does. An answer that does not come in time is `canceled`. */
@@ -71,18 +76,25 @@ export async function readServerState({ url, options }: Connection, signal: Abor
   const data = <T>(path: string) => http.data<T>(get(path));
   try {
     const healthAnswer = await http.call({ ...get('/healthz'), takesAnyStatus: true });
-    const health = parseHealth(await textOf(healthAnswer.body));
-    if (health === undefined) throw notCairn(healthAnswer.status, url);
-    // Any running server can tell its health. What is kept elsewhere may keep it waiting for longer than people wait.
-    systemClock.after(limits.statusMillisecondsMax, stopWaiting);
-    const [version, caller, stored, leader] = await Promise.all([
+    const readiness = parseReadiness(await textOf(healthAnswer.body));
+    if (readiness === undefined) throw notCairn(healthAnswer.status, url);
+    if (readiness.status === 'starting') {
+      const none = new CairnError('unavailable', 'the server is starting');
+      return { readiness, health: none, version: undefined, caller: none, stored: none, leader: none, totals: none };
+    }
+    // Without its metadata a server keeps some requests waiting for longer than people wait.
+    const isReady = readiness.status === 'serving';
+    systemClock.after(isReady ? limits.statusMillisecondsMax : limits.unreadyStatusMillisecondsMax, stopWaiting);
+    const [version, health, caller, stored, leader] = await Promise.all([
       text('/api/v1/openapi.json').then((document) => (JSON.parse(document) as OpenApi).info.version),
+      orError(data<HealthReport>('/api/v1/health')),
       orError(rpc.accounts().then((accounts) => accounts.self(waiting.signal))),
       orError(text('/metrics').then(parseStored)),
       orError(data<RaftStatus>('/api/v1/raft/status').then(({ leader_id }) => leader_id)),
     ]);
     const hasLeader = typeof leader === 'string' && leader !== '';
-    return { health, version, caller, stored, leader, disk: hasLeader ? await orError(readDisk(data)) : undefined };
+    const totals = hasLeader ? await orError(data<ClusterStatus>('/api/v1/cluster/status').then(totalsOf)) : undefined;
+    return { readiness, health, version, caller, stored, leader, totals };
   } finally {
     http.close();
     rpc.close();
@@ -98,28 +110,20 @@ interface RaftStatus {
 interface ClusterStatus {
   readonly file_count: number;
   readonly available_capacity: number;
-}
-interface Nodes {
-  readonly nodes: readonly { readonly node_id: string }[];
+  readonly master_count: number;
+  readonly datanode_count: number;
 }
 
-async function readDisk(data: <T>(path: string) => Promise<T>): Promise<Disk> {
-  const [cluster, { nodes }] = await Promise.all([
-    data<ClusterStatus>('/api/v1/cluster/status'),
-    data<Nodes>('/api/v1/nodes?status=maintenance'),
-  ]);
-  return {
-    files: cluster.file_count,
-    freeBytes: cluster.available_capacity,
-    inMaintenance: nodes.map(({ node_id }) => node_id),
-  };
+function totalsOf(cluster: ClusterStatus): Totals {
+  const nodes = Math.max(cluster.master_count, cluster.datanode_count);
+  return { files: cluster.file_count, freeBytes: cluster.available_capacity, nodes };
 }
 
 /** Undefined if another program has answered, which may have health checks of its own. */
-function parseHealth(body: string): Health | undefined {
+function parseReadiness(body: string): Readiness | undefined {
   try {
-    const health = JSON.parse(body) as Partial<Health> | null;
-    const status = healthStatuses.find((each) => each === health?.status);
+    const health = JSON.parse(body) as Partial<Readiness> | null;
+    const status = readinessStatuses.find((each) => each === health?.status);
     return status && { ...health, status };
   } catch {
     return undefined;

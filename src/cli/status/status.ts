@@ -3,18 +3,19 @@
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
+import type { Condition } from '../../base/health.js';
 import { commandName } from '../../base/node/command-name.js';
 import { addressOf } from '../../client/address.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
 import { defaultServer } from '../command/connection.js';
 import { exitCodes } from '../command/exit-codes.js';
 import { count, formatBytes, formatPath } from '../command/format.js';
-import { type Problem, problemsOf } from './problems.js';
+import { conditionLines, problemsOf } from './problems.js';
 import { readServerState, type ServerState } from './server-state.js';
 
 export function addStatusCommand(program: Command): void {
   addSharedOptions(program.command('status'))
-    .description('say whether all is well with the server, and what to do if not')
+    .description('say whether all is well with the server and its cluster, and what to do if not')
     .action((_flags: object, command: Command) => runCommand(command, status));
 }
 
@@ -23,7 +24,7 @@ async function status({ connection, signal, output, json, endWith }: CommandCont
   const state = await readServerState(connection, signal).catch((error: unknown) => {
     throw failedToConnect(error) ? nobodyThere(url, error) : error;
   });
-  const problems = problemsOf(state, connection);
+  const problems = problemsOf(state, connection.credentialsAdvice);
   if (json) output.line(JSON.stringify(toJson(state, url, problems)));
   else for (const line of toLines(state, url, problems)) output.line(line);
   if (problems.length > 0) endWith(exitCodes.unwell);
@@ -41,9 +42,10 @@ function nobodyThere(url: string, cause: unknown): unknown {
   );
 }
 
-function toLines(state: ServerState, url: string, problems: readonly Problem[]): string[] {
-  const { version, caller, stored, disk } = state;
-  const lines = [`server  ${url}, version ${version}`];
+function toLines(state: ServerState, url: string, problems: readonly Condition[]): string[] {
+  const { version, caller, stored, totals } = state;
+  const lines = [`server  ${url}${version === undefined ? '' : `, version ${version}`}`];
+  const known = totals instanceof CairnError ? undefined : totals;
   if (!(caller instanceof CairnError)) {
     const { account, operations } = caller;
     const isOpen = account === undefined;
@@ -53,26 +55,29 @@ function toLines(state: ServerState, url: string, problems: readonly Problem[]):
   }
   if (!(stored instanceof CairnError)) {
     const parts = [`${count(stored.blobs, 'blob', 'blobs')} of ${formatBytes(stored.bytes)}`];
-    if (disk !== undefined && !(disk instanceof CairnError)) {
-      parts.push(count(disk.files, 'file', 'files'));
+    if (known !== undefined) {
+      parts.push(count(known.files, 'file', 'files'));
+      const room = `room for ${formatBytes(known.freeBytes)}${known.nodes > 1 ? ' of replicas on all nodes' : ''}`;
       // Nobody knows how much fits into a bucket.
-      parts.push(stored.bucket === undefined ? `room for ${formatBytes(disk.freeBytes)}` : 'in an object store');
+      parts.push(stored.bucket === undefined ? room : 'in an object store');
     }
     lines.push(`stored  ${parts.join(', ')}`);
   }
   if (problems.length === 0) return [...lines, 'all is well'];
-  return [...lines, ...problems.flatMap(({ message, advice }) => [`wrong   ${message}`, `  try   ${advice}`])];
+  return [...lines, ...conditionLines(problems, known?.nodes !== 1)];
 }
 
-function toJson(state: ServerState, url: string, problems: readonly Problem[]): object {
-  const { health, version, caller, stored, leader, disk } = state;
+function toJson(state: ServerState, url: string, problems: readonly Condition[]): object {
+  const { readiness, health, version, caller, stored, leader, totals } = state;
   return {
     server: url,
     version,
-    ...health,
+    ...readiness,
+    ...(!(health instanceof CairnError) && { parts: health.parts }),
     ...(!(caller instanceof CairnError) && { user: caller.account?.name ?? '', operations: caller.operations }),
     ...(!(stored instanceof CairnError) && stored),
-    ...(disk !== undefined && !(disk instanceof CairnError) && { files: disk.files, free_bytes: disk.freeBytes }),
+    ...(totals !== undefined &&
+      !(totals instanceof CairnError) && { files: totals.files, free_bytes: totals.freeBytes }),
     ...(!(leader instanceof CairnError) && { leader }),
     problems,
   };

@@ -62,6 +62,8 @@ export interface RaftNodeParts {
   readonly logger: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
   /** Frees some disk space for writes that cannot wait. */
   readonly makeRoom?: (() => Promise<void>) | undefined;
+  /** Told every second which peers have not responded, until the node knows a leader for the first time; then told of none. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** The node has stopped taking part because of `error`. */
   readonly onFailed: (error: CairnError) => void;
 }
@@ -77,6 +79,8 @@ export class RaftNode implements PeerHost {
   readonly #leader: LeaderCalls;
   /** Members that this node has heard of before the group's own state names them. */
   readonly #acquaintances = new Map<NodeId, Member>();
+  /** The senders of messages since the last call of `onWaiting`; undefined after the last call. */
+  #heard: Set<NodeId> | undefined = new Set();
   #links!: PeerLinks;
   #listener!: PeerListener;
   #log: RaftLogStore | undefined;
@@ -159,6 +163,7 @@ export class RaftNode implements PeerHost {
       this.#parts.metadata !== undefined,
     );
     this.#listener.serve();
+    this.#reportWaiting();
     this.#machine = await KvStateMachine.open(
       {
         fs,
@@ -217,6 +222,21 @@ export class RaftNode implements PeerHost {
       () => this.group!,
       (changes) => this.changeMembers(changes),
     );
+  }
+
+  #reportWaiting(): void {
+    const { options, clock, onWaiting } = this.#parts;
+    if (this.#closing.signal.aborted || (this.#driver?.leader ?? nobody) !== nobody) {
+      this.#heard = undefined;
+      onWaiting?.([]);
+      return;
+    }
+    const voters = this.group?.members.filter(({ id }) => this.group!.configuration.voters.includes(id)) ?? [];
+    const silent = voters.filter(({ id }) => id !== this.self.id && !this.#heard!.has(id)).map(({ name }) => name);
+    const unmet = this.founders.names.filter((name) => !this.founders.members.some((met) => met.name === name));
+    onWaiting?.(voters.length > 0 ? silent : [...unmet, ...options.join]);
+    this.#heard!.clear();
+    clock.after(limits.healthCheckMilliseconds, () => this.#reportWaiting());
   }
 
   get secretPath(): string {
@@ -358,6 +378,7 @@ export class RaftNode implements PeerHost {
 
   receive(message: Message): void {
     this.#links.heard(message.from);
+    this.#heard?.add(message.from);
     this.#driver?.receive(message);
   }
 

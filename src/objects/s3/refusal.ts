@@ -18,11 +18,14 @@ export interface Refusal {
 
 /** A refusal that stays one until somebody changes something. */
 export class RefusedCall extends CairnError {
+  override readonly publicMessage: string;
+
   constructor(
     readonly refusal: Refusal,
     message: string,
   ) {
     super(codes[refusal.status] ?? 'storage', message);
+    this.publicMessage = `the server's bucket refused a request: ${describeRefusal({ ...refusal, message: '' })}`;
   }
 }
 

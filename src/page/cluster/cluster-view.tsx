@@ -7,6 +7,7 @@ import { useLoaded } from '../state/loaded.js';
 import { useTexts } from '../state/preferences.js';
 import { readText, type Session, useSession } from '../state/session.js';
 import { useFormat } from '../text/use-format.js';
+import { Conditions } from './conditions.js';
 import { NodeCard } from './node-card.js';
 import { RaftGroup, type RaftStatus } from './raft-group.js';
 import { TrafficCharts } from './traffic-charts.js';
@@ -60,16 +61,18 @@ async function lookAt(session: Session, signal: AbortSignal): Promise<Look> {
 function Summary({ info, nodes, rebalance }: Look) {
   const texts = useTexts();
   const format = useFormat();
-  const away = nodes.filter(({ isOnline }) => !isOnline).length;
   const isAlone = nodes.length <= 1;
-  const state = info.isHealthy ? (isAlone ? texts.cluster.alone : texts.cluster.well) : texts.cluster.unwell(away);
-  const copies = info.groupsBehind === 0 ? texts.cluster.mended : texts.cluster.mending(info.groupsBehind);
+  const { state = 'unknown', conditions = [] } = info.health ?? {};
+  const [well, advice] = isAlone
+    ? [texts.cluster.alone, texts.cluster.aloneAdvice]
+    : [texts.cluster.well, texts.cluster.mended];
   return (
     <div class={info.isHealthy ? 'summary' : 'summary unwell'} role="status">
       <p>
-        <strong>{texts.sentence(state)}</strong>
-        {isAlone ? texts.cluster.aloneAdvice : copies}
+        <strong>{texts.sentence(state === 'ok' ? well : texts.cluster.unwell[state])}</strong>
+        {state === 'ok' && advice}
       </p>
+      <Conditions conditions={conditions} />
       {rebalance.status === 'running' && (
         <p>
           {texts.labelled(

@@ -186,10 +186,12 @@ export const english = {
     well: 'All nodes are well',
     alone: 'This server works alone',
     aloneAdvice: 'It keeps all blobs itself. Several servers keep copies of each other’s.',
-    unwell: (away: number) =>
-      away === 0 ? 'Some nodes take nothing new' : `${many(away, 'node is', 'nodes are')} away`,
-    mending: (groups: number) =>
-      `${many(groups, 'group of blobs lacks', 'groups of blobs lack')} a copy. New ones are being made.`,
+    unwell: {
+      degraded: 'Requests succeed, but something needs attention',
+      unknown: 'The state is not fully known',
+      failing: 'Some requests fail',
+    },
+    states: { degraded: 'degraded', unknown: 'unknown', failing: 'failing' },
     mended: 'All copies are there.',
     noZone: 'Without a zone',
     used: 'Used',

@@ -8,6 +8,7 @@ import { createMetrics } from '../../../src/api/http/metrics.js';
 import type { ServingStatus } from '../../../src/api/rpc/serving-state.js';
 import { emptyDigest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
+import { healthReport } from '../../../src/base/health.js';
 import { systemRandom } from '../../../src/base/random.js';
 import { Outboards } from '../../../src/cas/outboards/outboards.js';
 import { ask } from '../../support/http-client.js';
@@ -29,7 +30,13 @@ beforeEach(async () => {
   let id = 0;
   const metrics = createMetrics({
     connections: () => 3,
-    once: { usage: () => store.usage(), isReadOnly: () => false, workerDeaths: () => 0, ignoredTokens: () => 2 },
+    once: {
+      usage: () => store.usage(),
+      isReadOnly: () => false,
+      health: async () => healthReport(['server'], []),
+      workerDeaths: () => 0,
+      ignoredTokens: () => 2,
+    },
   });
   const face = httpFace({
     store,

@@ -1,6 +1,7 @@
 import { type Client, createClient } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
+import { healthReport } from '../../../src/base/health.js';
 import { transportOver } from '../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../src/client/node-transport.js';
 import { MemberCluster } from '../../../src/cluster/member-cluster.js';
@@ -27,11 +28,24 @@ beforeEach(async () => {
     tasks: { find: noRecovery, close: async () => {} },
     rebalancing: new NothingToMove(clock),
     stats: async () => stats,
-    takesWrites: () => true,
     refuseWrites: () => {},
     chunkCount: async () => 0,
   });
-  const parts = { cluster: shown, nodes, member, replicas: () => 3, groupsBehind: () => 2, placementEpoch: () => 5 };
+  const health = {
+    report: async () => healthReport(['nodes'], []),
+    ownConditions: async () => [],
+    stopObstacles: async () => [],
+  };
+  const parts = {
+    cluster: shown,
+    nodeId: 'b',
+    health,
+    nodes,
+    member,
+    replicas: () => 3,
+    groupsBehind: () => 2,
+    placementEpoch: () => 5,
+  };
   server = await startRpcServer({ cluster: parts });
   transport = openNodeTransport(server.baseUrl);
   service = createClient(ClusterService, transportOver(transport));

@@ -27,7 +27,7 @@ import { seededRandom } from '../../support/random.js';
 
 const node = { nodeId: 'node-1', address: '127.0.0.1:9000', roles: ['master', 'datanode'] };
 const cluster = {
-  info: async () => ({ clusterId: 'c', isHealthy: true, nodes: [node as unknown as NodeInfo] }),
+  info: async () => ({ clusterId: 'c', nodes: [node as unknown as NodeInfo] }),
   keepersOf: () => ['node-1'],
 };
 

@@ -1,64 +1,61 @@
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { problemsOf } from '../../../src/cli/status/problems.js';
+import { type Condition, healthReport } from '../../../src/base/health.js';
+import { conditionLines, problemsOf } from '../../../src/cli/status/problems.js';
 import type { ServerState } from '../../../src/cli/status/server-state.js';
 
-const gib = 2 ** 30;
-const disk = { files: 1, freeBytes: 100 * gib, inMaintenance: [] };
-const stored = { blobs: 5, bytes: gib, damaged: 0, unreadable: 0 };
 const well: ServerState = {
-  health: { status: 'serving' },
+  readiness: { status: 'serving' },
+  health: healthReport(['server'], []),
   version: '1.2.3',
   caller: { account: undefined, operations: ['read'] },
-  stored,
+  stored: { blobs: 5, bytes: 9, damaged: 0, unreadable: 0 },
   leader: 'node-1',
-  disk,
+  totals: { files: 1, freeBytes: 100, nodes: 1 },
 };
 const refused = new CairnError('unauthenticated', 'no');
 const silent = new CairnError('canceled', 'canceled');
+const all = (error: CairnError) => ({ health: error, caller: error, stored: error, leader: error, totals: undefined });
+const offline: Condition = {
+  part: 'nodes',
+  code: 'node_offline',
+  state: 'degraded',
+  node: 'n2',
+  message: 'm',
+  advice: 'a',
+};
+const noLeader: Condition = { ...offline, part: 'metadata', code: 'no_leader', state: 'failing' };
 
 it.each<{ name: string; state: Partial<ServerState>; want: string[] }>([
   { name: 'nothing', state: {}, want: [] },
-  { name: 'a full disk', state: { health: { status: 'read_only', reason: 'no_space' } }, want: ['no_space'] },
   {
-    name: 'a full disk, once',
-    state: { health: { status: 'read_only', reason: 'no_space' }, disk: { ...disk, freeBytes: 0 } },
-    want: ['no_space'],
-  },
-  { name: 'little space', state: { disk: { ...disk, freeBytes: gib / 2 } }, want: ['little_space'] },
-  {
-    name: 'little of much',
-    state: { stored: { blobs: 5, bytes: 3000 * gib, damaged: 0, unreadable: 0 } },
-    want: ['little_space'],
+    name: 'conditions, the worst first',
+    state: { health: healthReport([], [offline, noLeader]) },
+    want: ['no_leader', 'node_offline'],
   },
   {
-    name: 'blobs that are damaged, or cannot be read',
-    state: { stored: { blobs: 5, bytes: gib, damaged: 1, unreadable: 2 } },
-    want: ['damaged_blobs', 'unreadable_blobs'],
+    name: 'a cause, not its effects',
+    state: { health: healthReport([], [noLeader]), totals: silent },
+    want: ['no_leader'],
   },
-  {
-    name: 'a bucket that knows more than the metadata, or less',
-    state: { stored: { ...stored, bucket: { forgotten: 1, missing: 2 } } },
-    want: ['forgotten_objects', 'missing_objects'],
-  },
-  { name: 'a disk that fails', state: { health: { status: 'read_only', reason: 'storage' } }, want: ['storage'] },
-  { name: 'what is yet to come', state: { health: { status: 'read_only', reason: 'moon' } }, want: ['moon'] },
-  { name: 'the end', state: { health: { status: 'draining' } }, want: ['draining'] },
-  { name: 'maintenance', state: { disk: { ...disk, inMaintenance: ['node-1'] } }, want: ['maintenance'] },
-  { name: 'no leader', state: { leader: '', disk: undefined }, want: ['no_leader'] },
-  {
-    name: 'metadata that is away',
-    state: { caller: silent, stored: new CairnError('unavailable', 'away'), leader: silent, disk: undefined },
-    want: ['no_metadata'],
-  },
+  { name: 'a request without a response', state: { totals: silent }, want: ['no_metadata'] },
+  { name: 'metadata that is away', state: all(silent), want: ['no_metadata'] },
   { name: 'nothing on a port for HTTP alone', state: { caller: new CairnError('unimplemented', 'no') }, want: [] },
+  { name: 'no account', state: all(refused), want: ['unauthenticated'] },
   {
-    name: 'no account',
-    state: { caller: refused, stored: refused, leader: refused, disk: undefined },
-    want: ['unauthenticated'],
+    name: 'a full disk, also without an account',
+    state: { ...all(refused), readiness: { status: 'read_only', reason: 'no_space' } },
+    want: ['no_space', 'unauthenticated'],
   },
-])('tells of $name', ({ state, want }) => {
-  const problems = problemsOf({ ...well, ...state }, { url: 'http://store:9000/', credentialsAdvice: 'log in' });
-  expect(problems.map(({ code }) => code)).toEqual(want);
-  for (const { message, advice } of problems) expect([message, advice]).not.toContain('');
+  { name: 'a server that stops', state: { ...all(silent), readiness: { status: 'draining' } }, want: ['draining'] },
+  { name: 'a server that starts', state: { ...all(silent), readiness: { status: 'starting' } }, want: ['starting'] },
+  { name: 'an earlier release', state: { health: new CairnError('not_found', 'no') }, want: ['old_server'] },
+])('reports $name', ({ state, want }) => {
+  expect(problemsOf({ ...well, ...state }, 'log in').map(({ code }) => code)).toEqual(want);
+});
+
+it('prints no control characters that a server sends', () => {
+  const [line] = conditionLines([{ ...offline, node: '\u001b[2J' }], true);
+  expect(line).toMatch(/^degraded nodes, .*: m$/);
+  expect(line).not.toContain('\u001b');
 });

@@ -65,9 +65,18 @@ it('tells what a server stores, and whether it is well', async () => {
   await fetch(maintenance, { method: 'POST' });
   expect(await status()).toMatchObject({ code: exitCodes.unwell, problems: [{ code: 'maintenance' }] });
   // What it says to try.
-  expect((await runCairn(['status'], { server: server.url })).stdout).toContain(`curl -X DELETE ${maintenance}\n`);
-  await fetch(maintenance, { method: 'DELETE' });
+  expect((await runCairn(['status'], { server: server.url })).stdout).toContain(
+    '`cairn cluster maintenance alone off`',
+  );
+  await runCairn(['cluster', 'maintenance', 'alone', 'off'], { server: server.url });
   expect((await status()).code).toBe(exitCodes.ok);
+});
+
+it('refuses to let the only server be stopped, and knows no other', async () => {
+  const asked = await runCairn(['cluster', 'ok-to-stop', '--json'], { server: server.url });
+  expect(asked.code).toBe(exitCodes.unwell);
+  expect(JSON.parse(asked.stdout)).toEqual({ node: 'alone', ok: false, obstacles: ['alone is the only server'] });
+  expect((await runCairn(['cluster', 'ok-to-stop', 'other'], { server: server.url })).stderr).toContain('no node');
 });
 
 it('tells whom the server takes the caller for', async () => {

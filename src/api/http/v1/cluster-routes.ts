@@ -4,10 +4,12 @@ import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { type HealthReport, healthParts, healthStates } from '../../../base/health.js';
 import { limits } from '../../../base/limits.js';
 import { parseChunkId } from '../../../chunk/chunk.js';
 import {
   type Cluster,
+  type ClusterHealthSource,
   type ClusterInfo,
   type NodeInfo,
   nodeRoles,
@@ -26,10 +28,29 @@ import { count, oneOf, pageData, pageQuery, time } from './schemas.js';
 
 export interface ClusterRoutesParts {
   readonly cluster: Cluster;
+  readonly health: Pick<ClusterHealthSource, 'report'>;
   readonly kv: Pick<KvStore, 'status'>;
   readonly version: string;
   readonly files: Pick<FileService, 'counts'>;
 }
+
+const health = Type.Object(
+  {
+    state: oneOf(healthStates),
+    parts: Type.Record(Type.String(), oneOf(healthStates)),
+    conditions: Type.Array(
+      Type.Object({
+        part: oneOf(healthParts),
+        code: Type.String(),
+        state: oneOf(healthStates),
+        message: Type.String(),
+        advice: Type.String(),
+        node: Type.Optional(Type.String()),
+      }),
+    ),
+  },
+  { $id: 'Health' },
+);
 
 const clusterStatus = Type.Object(
   {
@@ -43,6 +64,7 @@ const clusterStatus = Type.Object(
     file_count: count,
     chunk_count: count,
     status: oneOf(['healthy', 'degraded']),
+    conditions: Type.Optional(health.properties.conditions),
   },
   { $id: 'ClusterStatus' },
 );
@@ -109,8 +131,17 @@ export function clusterRoutes(parts: ClusterRoutesParts): ApiRoute[] {
   return [...statusRoutes(parts), ...nodeRoutes(parts.cluster), ...workRoutes(parts.cluster)];
 }
 
-function statusRoutes({ cluster, kv, version, files }: ClusterRoutesParts): ApiRoute[] {
+function statusRoutes(parts: ClusterRoutesParts): ApiRoute[] {
+  const { cluster, kv, version, files } = parts;
   return [
+    apiRoute({
+      method: 'GET',
+      path: '/api/v1/health',
+      need: 'read',
+      summary: 'What is wrong in the whole cluster, and what helps; needs no quorum',
+      data: health,
+      handle: async () => healthData(await parts.health.report()),
+    }),
     apiRoute({
       method: 'GET',
       path: '/api/v1/cluster/status',
@@ -118,8 +149,8 @@ function statusRoutes({ cluster, kv, version, files }: ClusterRoutesParts): ApiR
       summary: 'The whole cluster in numbers',
       data: clusterStatus,
       async handle() {
-        const [info, counts] = await Promise.all([cluster.info(), files.counts()]);
-        return clusterData(info, counts, version);
+        const [info, counts, report] = await Promise.all([cluster.info(), files.counts(), parts.health.report()]);
+        return clusterData(info, counts, report, version);
       },
     }),
     apiRoute({
@@ -237,8 +268,21 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
   ];
 }
 
-function clusterData(info: ClusterInfo, counts: FileCounts, version: string): Static<typeof clusterStatus> {
-  const { clusterId, isHealthy, nodes } = info;
+function healthData({ state, parts, conditions }: HealthReport): Static<typeof health> {
+  const listed = conditions.map(({ node, refusesWrites: _, ...condition }) => ({
+    ...condition,
+    ...(node && { node }),
+  }));
+  return { state, parts: { ...parts }, conditions: listed };
+}
+
+function clusterData(
+  info: ClusterInfo,
+  counts: FileCounts,
+  report: HealthReport,
+  version: string,
+): Static<typeof clusterStatus> {
+  const { clusterId, nodes } = info;
   const sum = (of: (node: NodeInfo) => number) => nodes.reduce((total, each) => total + of(each), 0);
   return {
     cluster_id: clusterId,
@@ -250,7 +294,8 @@ function clusterData(info: ClusterInfo, counts: FileCounts, version: string): St
     available_capacity: sum(({ availableBytes }) => availableBytes),
     file_count: counts.files,
     chunk_count: counts.chunks,
-    status: isHealthy ? 'healthy' : 'degraded',
+    status: report.state === 'ok' ? 'healthy' : 'degraded',
+    ...(report.state !== 'ok' && { conditions: healthData(report).conditions }),
   };
 }
 

@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/cluster_service.proto.
  */
 export const file_cairn_v1_cluster_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch5jYWlybi92MS9jbHVzdGVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIqcBCglOb2RlU3RhdHMSFgoOYWN0aXZlX3N0cmVhbXMYASABKA0SGQoRY29ubmVjdGVkX2NsaWVudHMYAiABKA0SEQoJY3B1X3VzYWdlGAMgASgBEhQKDG1lbW9yeV91c2FnZRgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBISCgp1c2VkX2J5dGVzGAYgASgEEhIKCmJsb2JfY291bnQYByABKAQijgIKBE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkSJAoGc3RhdHVzGAcgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIOCgZvbmxpbmUYCCABKAgSEAoIc2luY2VfbXMYCSABKAMSIgoFc3RhdHMYCiABKAsyEy5jYWlybi52MS5Ob2RlU3RhdHMSGQoRbGFzdF9oZWFydGJlYXRfbXMYCyABKAMilgEKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkiNQoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USHQoFbm9kZXMYASADKAsyDi5jYWlybi52MS5Ob2RlIigKFURlcmVnaXN0ZXJOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIhgKFkRlcmVnaXN0ZXJOb2RlUmVzcG9uc2UiIQoOR2V0Tm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSIvCg9HZXROb2RlUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiuQEKEExpc3ROb2Rlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSIAoEcm9sZRgDIAEoDjISLmNhaXJuLnYxLk5vZGVSb2xlEiQKBnN0YXR1cxgEIAEoDjIULmNhaXJuLnYxLk5vZGVTdGF0dXMSDAoEem9uZRgFIAEoCRISCgpvbmx5X2FsaXZlGAYgASgIEhQKDHN0ZXdhcmRfdHVybhgHIAEoBCJgChFMaXN0Tm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgFIlAKF1VwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSJAoGc3RhdHVzGAIgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cyI4ChhVcGRhdGVOb2RlU3RhdHVzUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiXQoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEiIKBXN0YXRzGAIgASgLMhMuY2Fpcm4udjEuTm9kZVN0YXRzEhQKDHN0ZXdhcmRfdHVybhgDIAEoBCJ+ChFIZWFydGJlYXRSZXNwb25zZRIWCg5zZXJ2ZXJfdGltZV9tcxgBIAEoAxITCgtpbnRlcnZhbF9tcxgCIAEoAxIXCg9wbGFjZW1lbnRfZXBvY2gYAyABKAQSIwoGb3JkZXJzGAQgAygOMhMuY2Fpcm4udjEuTm9kZU9yZGVyIhMKEVdhdGNoTm9kZXNSZXF1ZXN0Ik0KEldhdGNoTm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSGAoQcmVtb3ZlZF9ub2RlX2lkcxgCIAMoCSIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiggIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USFAoMY2x1c3Rlcl9uYW1lGAEgASgJEhMKC3RvdGFsX25vZGVzGAIgASgFEhQKDG9ubGluZV9ub2RlcxgDIAEoBRIUCgxtYXN0ZXJfbm9kZXMYBCABKAUSEgoKZGF0YV9ub2RlcxgFIAEoBRIWCg5jYXBhY2l0eV9ieXRlcxgGIAEoBBISCgp1c2VkX2J5dGVzGAcgASgEEhAKCHJlcGxpY2FzGAggASgFEg8KB2hlYWx0aHkYCSABKAgSFwoPc3Rld2FyZF9ub2RlX2lkGAogASgJEhUKDWdyb3Vwc19iZWhpbmQYCyABKAUqTwoITm9kZVJvbGUSGQoVTk9ERV9ST0xFX1VOU1BFQ0lGSUVEEAASFAoQTk9ERV9ST0xFX01BU1RFUhABEhIKDk5PREVfUk9MRV9EQVRBEAIqqgEKCk5vZGVTdGF0dXMSGwoXTk9ERV9TVEFUVVNfVU5TUEVDSUZJRUQQABIWChJOT0RFX1NUQVRVU19PTkxJTkUQARIXChNOT0RFX1NUQVRVU19TVVNQRUNUEAISFwoTTk9ERV9TVEFUVVNfT0ZGTElORRADEhsKF05PREVfU1RBVFVTX01BSU5URU5BTkNFEAQSGAoUTk9ERV9TVEFUVVNfRFJBSU5JTkcQBSpbCglOb2RlT3JkZXISGgoWTk9ERV9PUkRFUl9VTlNQRUNJRklFRBAAEhwKGE5PREVfT1JERVJfUkVGVVNFX1dSSVRFUxABEhQKEE5PREVfT1JERVJfRFJBSU4QAjL7BAoOQ2x1c3RlclNlcnZpY2USTQoMUmVnaXN0ZXJOb2RlEh0uY2Fpcm4udjEuUmVnaXN0ZXJOb2RlUmVxdWVzdBoeLmNhaXJuLnYxLlJlZ2lzdGVyTm9kZVJlc3BvbnNlElMKDkRlcmVnaXN0ZXJOb2RlEh8uY2Fpcm4udjEuRGVyZWdpc3Rlck5vZGVSZXF1ZXN0GiAuY2Fpcm4udjEuRGVyZWdpc3Rlck5vZGVSZXNwb25zZRI+CgdHZXROb2RlEhguY2Fpcm4udjEuR2V0Tm9kZVJlcXVlc3QaGS5jYWlybi52MS5HZXROb2RlUmVzcG9uc2USRAoJTGlzdE5vZGVzEhouY2Fpcm4udjEuTGlzdE5vZGVzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3ROb2Rlc1Jlc3BvbnNlElkKEFVwZGF0ZU5vZGVTdGF0dXMSIS5jYWlybi52MS5VcGRhdGVOb2RlU3RhdHVzUmVxdWVzdBoiLmNhaXJuLnYxLlVwZGF0ZU5vZGVTdGF0dXNSZXNwb25zZRJECglIZWFydGJlYXQSGi5jYWlybi52MS5IZWFydGJlYXRSZXF1ZXN0GhsuY2Fpcm4udjEuSGVhcnRiZWF0UmVzcG9uc2USSQoKV2F0Y2hOb2RlcxIbLmNhaXJuLnYxLldhdGNoTm9kZXNSZXF1ZXN0GhwuY2Fpcm4udjEuV2F0Y2hOb2Rlc1Jlc3BvbnNlMAESUwoOR2V0Q2x1c3RlckluZm8SHy5jYWlybi52MS5HZXRDbHVzdGVySW5mb1JlcXVlc3QaIC5jYWlybi52MS5HZXRDbHVzdGVySW5mb1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw");
+  fileDesc("Ch5jYWlybi92MS9jbHVzdGVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIqcBCglOb2RlU3RhdHMSFgoOYWN0aXZlX3N0cmVhbXMYASABKA0SGQoRY29ubmVjdGVkX2NsaWVudHMYAiABKA0SEQoJY3B1X3VzYWdlGAMgASgBEhQKDG1lbW9yeV91c2FnZRgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBISCgp1c2VkX2J5dGVzGAYgASgEEhIKCmJsb2JfY291bnQYByABKAQijgIKBE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkSJAoGc3RhdHVzGAcgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIOCgZvbmxpbmUYCCABKAgSEAoIc2luY2VfbXMYCSABKAMSIgoFc3RhdHMYCiABKAsyEy5jYWlybi52MS5Ob2RlU3RhdHMSGQoRbGFzdF9oZWFydGJlYXRfbXMYCyABKAMilgEKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkiNQoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USHQoFbm9kZXMYASADKAsyDi5jYWlybi52MS5Ob2RlIigKFURlcmVnaXN0ZXJOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIhgKFkRlcmVnaXN0ZXJOb2RlUmVzcG9uc2UiIQoOR2V0Tm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSIvCg9HZXROb2RlUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiuQEKEExpc3ROb2Rlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSIAoEcm9sZRgDIAEoDjISLmNhaXJuLnYxLk5vZGVSb2xlEiQKBnN0YXR1cxgEIAEoDjIULmNhaXJuLnYxLk5vZGVTdGF0dXMSDAoEem9uZRgFIAEoCRISCgpvbmx5X2FsaXZlGAYgASgIEhQKDHN0ZXdhcmRfdHVybhgHIAEoBCJgChFMaXN0Tm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgFIlAKF1VwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSJAoGc3RhdHVzGAIgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cyI4ChhVcGRhdGVOb2RlU3RhdHVzUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiXQoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEiIKBXN0YXRzGAIgASgLMhMuY2Fpcm4udjEuTm9kZVN0YXRzEhQKDHN0ZXdhcmRfdHVybhgDIAEoBCJ+ChFIZWFydGJlYXRSZXNwb25zZRIWCg5zZXJ2ZXJfdGltZV9tcxgBIAEoAxITCgtpbnRlcnZhbF9tcxgCIAEoAxIXCg9wbGFjZW1lbnRfZXBvY2gYAyABKAQSIwoGb3JkZXJzGAQgAygOMhMuY2Fpcm4udjEuTm9kZU9yZGVyIhMKEVdhdGNoTm9kZXNSZXF1ZXN0Ik0KEldhdGNoTm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSGAoQcmVtb3ZlZF9ub2RlX2lkcxgCIAMoCSIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiqgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USFAoMY2x1c3Rlcl9uYW1lGAEgASgJEhMKC3RvdGFsX25vZGVzGAIgASgFEhQKDG9ubGluZV9ub2RlcxgDIAEoBRIUCgxtYXN0ZXJfbm9kZXMYBCABKAUSEgoKZGF0YV9ub2RlcxgFIAEoBRIWCg5jYXBhY2l0eV9ieXRlcxgGIAEoBBISCgp1c2VkX2J5dGVzGAcgASgEEhAKCHJlcGxpY2FzGAggASgFEg8KB2hlYWx0aHkYCSABKAgSFwoPc3Rld2FyZF9ub2RlX2lkGAogASgJEhUKDWdyb3Vwc19iZWhpbmQYCyABKAUSJgoGaGVhbHRoGAwgASgLMhYuY2Fpcm4udjEuSGVhbHRoUmVwb3J0IoABCglDb25kaXRpb24SDAoEcGFydBgBIAEoCRIMCgRjb2RlGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSDgoGYWR2aWNlGAUgASgJEg8KB25vZGVfaWQYBiABKAkSFgoOcmVmdXNlc193cml0ZXMYByABKAgipgEKDEhlYWx0aFJlcG9ydBINCgVzdGF0ZRgBIAEoCRIwCgVwYXJ0cxgCIAMoCzIhLmNhaXJuLnYxLkhlYWx0aFJlcG9ydC5QYXJ0c0VudHJ5EicKCmNvbmRpdGlvbnMYAyADKAsyEy5jYWlybi52MS5Db25kaXRpb24aLAoKUGFydHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIhYKFEdldE5vZGVIZWFsdGhSZXF1ZXN0IkAKFUdldE5vZGVIZWFsdGhSZXNwb25zZRInCgpjb25kaXRpb25zGAEgAygLMhMuY2Fpcm4udjEuQ29uZGl0aW9uIiMKEENoZWNrU3RvcFJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSI3ChFDaGVja1N0b3BSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW9ic3RhY2xlcxgCIAMoCSpPCghOb2RlUm9sZRIZChVOT0RFX1JPTEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1JPTEVfTUFTVEVSEAESEgoOTk9ERV9ST0xFX0RBVEEQAiqqAQoKTm9kZVN0YXR1cxIbChdOT0RFX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKEk5PREVfU1RBVFVTX09OTElORRABEhcKE05PREVfU1RBVFVTX1NVU1BFQ1QQAhIXChNOT0RFX1NUQVRVU19PRkZMSU5FEAMSGwoXTk9ERV9TVEFUVVNfTUFJTlRFTkFOQ0UQBBIYChROT0RFX1NUQVRVU19EUkFJTklORxAFKlsKCU5vZGVPcmRlchIaChZOT0RFX09SREVSX1VOU1BFQ0lGSUVEEAASHAoYTk9ERV9PUkRFUl9SRUZVU0VfV1JJVEVTEAESFAoQTk9ERV9PUkRFUl9EUkFJThACMpMGCg5DbHVzdGVyU2VydmljZRJNCgxSZWdpc3Rlck5vZGUSHS5jYWlybi52MS5SZWdpc3Rlck5vZGVSZXF1ZXN0Gh4uY2Fpcm4udjEuUmVnaXN0ZXJOb2RlUmVzcG9uc2USUwoORGVyZWdpc3Rlck5vZGUSHy5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlcXVlc3QaIC5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlc3BvbnNlEj4KB0dldE5vZGUSGC5jYWlybi52MS5HZXROb2RlUmVxdWVzdBoZLmNhaXJuLnYxLkdldE5vZGVSZXNwb25zZRJECglMaXN0Tm9kZXMSGi5jYWlybi52MS5MaXN0Tm9kZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vZGVzUmVzcG9uc2USWQoQVXBkYXRlTm9kZVN0YXR1cxIhLmNhaXJuLnYxLlVwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0GiIuY2Fpcm4udjEuVXBkYXRlTm9kZVN0YXR1c1Jlc3BvbnNlEkQKCUhlYXJ0YmVhdBIaLmNhaXJuLnYxLkhlYXJ0YmVhdFJlcXVlc3QaGy5jYWlybi52MS5IZWFydGJlYXRSZXNwb25zZRJJCgpXYXRjaE5vZGVzEhsuY2Fpcm4udjEuV2F0Y2hOb2Rlc1JlcXVlc3QaHC5jYWlybi52MS5XYXRjaE5vZGVzUmVzcG9uc2UwARJTCg5HZXRDbHVzdGVySW5mbxIfLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBogLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUAoNR2V0Tm9kZUhlYWx0aBIeLmNhaXJuLnYxLkdldE5vZGVIZWFsdGhSZXF1ZXN0Gh8uY2Fpcm4udjEuR2V0Tm9kZUhlYWx0aFJlc3BvbnNlEkQKCUNoZWNrU3RvcBIaLmNhaXJuLnYxLkNoZWNrU3RvcFJlcXVlc3QaGy5jYWlybi52MS5DaGVja1N0b3BSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
 
 /**
  * What a node tells with each heartbeat.
@@ -566,7 +566,7 @@ export type GetClusterInfoResponse = Message<"cairn.v1.GetClusterInfoResponse"> 
   replicas: number;
 
   /**
-   * All nodes are online, and take what is new.
+   * The state of `health` is "ok".
    *
    * @generated from field: bool healthy = 9;
    */
@@ -585,6 +585,11 @@ export type GetClusterInfoResponse = Message<"cairn.v1.GetClusterInfoResponse"> 
    * @generated from field: int32 groups_behind = 11;
    */
   groupsBehind: number;
+
+  /**
+   * @generated from field: cairn.v1.HealthReport health = 12;
+   */
+  health?: HealthReport | undefined;
 };
 
 /**
@@ -593,6 +598,169 @@ export type GetClusterInfoResponse = Message<"cairn.v1.GetClusterInfoResponse"> 
  */
 export const GetClusterInfoResponseSchema: GenMessage<GetClusterInfoResponse> = /*@__PURE__*/
   messageDesc(file_cairn_v1_cluster_service, 17);
+
+/**
+ * Something that is not ok. docs/HEALTH.md lists the parts, states and codes; later releases may add parts and codes.
+ *
+ * @generated from message cairn.v1.Condition
+ */
+export type Condition = Message<"cairn.v1.Condition"> & {
+  /**
+   * @generated from field: string part = 1;
+   */
+  part: string;
+
+  /**
+   * @generated from field: string code = 2;
+   */
+  code: string;
+
+  /**
+   * "degraded", "unknown" or "failing".
+   *
+   * @generated from field: string state = 3;
+   */
+  state: string;
+
+  /**
+   * The cause, and what helps, for people.
+   *
+   * @generated from field: string message = 4;
+   */
+  message: string;
+
+  /**
+   * @generated from field: string advice = 5;
+   */
+  advice: string;
+
+  /**
+   * Empty if the condition is about the whole deployment.
+   *
+   * @generated from field: string node_id = 6;
+   */
+  nodeId: string;
+
+  /**
+   * The node refuses all writes, and is not ready.
+   *
+   * @generated from field: bool refuses_writes = 7;
+   */
+  refusesWrites: boolean;
+};
+
+/**
+ * Describes the message cairn.v1.Condition.
+ * Use `create(ConditionSchema)` to create a new message.
+ */
+export const ConditionSchema: GenMessage<Condition> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 18);
+
+/**
+ * @generated from message cairn.v1.HealthReport
+ */
+export type HealthReport = Message<"cairn.v1.HealthReport"> & {
+  /**
+   * "ok", or the worst state of a condition.
+   *
+   * @generated from field: string state = 1;
+   */
+  state: string;
+
+  /**
+   * The state of each part that the deployment has.
+   *
+   * @generated from field: map<string, string> parts = 2;
+   */
+  parts: { [key: string]: string };
+
+  /**
+   * The worst first.
+   *
+   * @generated from field: repeated cairn.v1.Condition conditions = 3;
+   */
+  conditions: Condition[];
+};
+
+/**
+ * Describes the message cairn.v1.HealthReport.
+ * Use `create(HealthReportSchema)` to create a new message.
+ */
+export const HealthReportSchema: GenMessage<HealthReport> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 19);
+
+/**
+ * @generated from message cairn.v1.GetNodeHealthRequest
+ */
+export type GetNodeHealthRequest = Message<"cairn.v1.GetNodeHealthRequest"> & {
+};
+
+/**
+ * Describes the message cairn.v1.GetNodeHealthRequest.
+ * Use `create(GetNodeHealthRequestSchema)` to create a new message.
+ */
+export const GetNodeHealthRequestSchema: GenMessage<GetNodeHealthRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 20);
+
+/**
+ * @generated from message cairn.v1.GetNodeHealthResponse
+ */
+export type GetNodeHealthResponse = Message<"cairn.v1.GetNodeHealthResponse"> & {
+  /**
+   * @generated from field: repeated cairn.v1.Condition conditions = 1;
+   */
+  conditions: Condition[];
+};
+
+/**
+ * Describes the message cairn.v1.GetNodeHealthResponse.
+ * Use `create(GetNodeHealthResponseSchema)` to create a new message.
+ */
+export const GetNodeHealthResponseSchema: GenMessage<GetNodeHealthResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 21);
+
+/**
+ * @generated from message cairn.v1.CheckStopRequest
+ */
+export type CheckStopRequest = Message<"cairn.v1.CheckStopRequest"> & {
+  /**
+   * Empty for the node that responds.
+   *
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+};
+
+/**
+ * Describes the message cairn.v1.CheckStopRequest.
+ * Use `create(CheckStopRequestSchema)` to create a new message.
+ */
+export const CheckStopRequestSchema: GenMessage<CheckStopRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 22);
+
+/**
+ * @generated from message cairn.v1.CheckStopResponse
+ */
+export type CheckStopResponse = Message<"cairn.v1.CheckStopResponse"> & {
+  /**
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * What would fail without the node, for people. Empty if it can be stopped.
+   *
+   * @generated from field: repeated string obstacles = 2;
+   */
+  obstacles: string[];
+};
+
+/**
+ * Describes the message cairn.v1.CheckStopResponse.
+ * Use `create(CheckStopResponseSchema)` to create a new message.
+ */
+export const CheckStopResponseSchema: GenMessage<CheckStopResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 23);
 
 /**
  * @generated from enum cairn.v1.NodeRole
@@ -791,6 +959,26 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof GetClusterInfoRequestSchema;
     output: typeof GetClusterInfoResponseSchema;
+  },
+  /**
+   * The conditions of the node that responds. GetClusterInfo has those of the whole cluster.
+   *
+   * @generated from rpc cairn.v1.ClusterService.GetNodeHealth
+   */
+  getNodeHealth: {
+    methodKind: "unary";
+    input: typeof GetNodeHealthRequestSchema;
+    output: typeof GetNodeHealthResponseSchema;
+  },
+  /**
+   * Whether a node can be stopped now without a loss of quorum or of access to a blob. NOT_FOUND for an unknown node.
+   *
+   * @generated from rpc cairn.v1.ClusterService.CheckStop
+   */
+  checkStop: {
+    methodKind: "unary";
+    input: typeof CheckStopRequestSchema;
+    output: typeof CheckStopResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_cluster_service, 0);

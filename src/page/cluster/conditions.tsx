@@ -1,0 +1,22 @@
+// The health conditions of the cluster, each with its cause and what helps. The server words them, in English.
+
+import type { Condition } from '../../base/health.js';
+import { useTexts } from '../state/preferences.js';
+
+export function Conditions({ conditions }: { readonly conditions: readonly Condition[] }) {
+  const texts = useTexts();
+  if (conditions.length === 0) return null;
+  return (
+    <ul class="conditions">
+      {conditions.map(({ code, state, node, message, advice }) => (
+        <li key={`${code} ${node}`}>
+          <strong>{[node, texts.cluster.states[state]].filter(Boolean).join(', ')}</strong>
+          <span lang="en">{message}</span>
+          <span class="advice" lang="en">
+            {advice.split('`').map((text, index) => (index % 2 === 1 ? <code key={text}>{text}</code> : text))}
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,136 @@
+// The health of a whole deployment, as any one of its nodes reports it. The metadata learns of a dead node only after many
+// heartbeats, and never of a full disk, so a report asks every node for its own conditions. While this node is cut off from the
+// metadata, its knowledge of nodes and replicas is stale, and they are reported as unknown.
+
+import type { Clock } from '../../base/clock.js';
+import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/health.js';
+import { limits } from '../../base/limits.js';
+import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import { type Nodes, noNode } from '../../cluster/nodes.js';
+import { settingsIn } from '../../cluster/settings.js';
+import type { FollowedRows } from '../../meta/followed-rows.js';
+import type { Members } from '../../meta/raft/members.js';
+import { placementKey } from '../../replication/placement.js';
+import type { HealthMonitor } from './health-monitor.js';
+import { type ClusterView, nodeConditions, replicaConditions } from './replica-conditions.js';
+import { stopObstacles } from './stop-obstacles.js';
+
+export interface ClusterHealthDeps {
+  readonly nodeId: string;
+  readonly monitor: Pick<HealthMonitor, 'parts' | 'conditions'>;
+  readonly clock: Pick<Clock, 'after'>;
+  readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
+  readonly nodes: Pick<Nodes, 'list' | 'find'>;
+  readonly members: Pick<Members, 'list'> | undefined;
+  readonly isOnBucket: boolean;
+  /** Undefined unless blobs are replicated over the nodes' disks. */
+  map(): ClusterView['map'];
+  /** The own conditions of the node at this address. Rejects if it does not respond. */
+  conditionsAt(url: string, signal: AbortSignal): Promise<readonly Condition[]>;
+}
+
+/** Each node's own conditions; a node that does not respond has no entry. */
+type Responses = ReadonlyMap<string, readonly Condition[]>;
+
+const staleView: Omit<Condition, 'part'> = {
+  code: 'cut_off',
+  state: 'unknown',
+  message: 'this node is cut off from the metadata, so it does not know the state of the cluster',
+  advice: 'restore the metadata first, or ask another node',
+};
+
+export class ClusterHealth implements ClusterHealthSource {
+  readonly #deps: ClusterHealthDeps;
+  #asking: Promise<Responses> | undefined;
+
+  constructor(deps: ClusterHealthDeps) {
+    this.#deps = deps;
+  }
+
+  async ownConditions(): Promise<Condition[]> {
+    return (await this.#deps.monitor.conditions(true)).filter(({ node }) => node !== undefined);
+  }
+
+  async report(): Promise<HealthReport> {
+    return this.#reportOf(await this.#ask());
+  }
+
+  /** Asks no other node and probes no bucket. For metrics, which are scraped from every node. */
+  async localReport(): Promise<HealthReport> {
+    const { nodeId, nodes, monitor } = this.#deps;
+    const online = nodes.list().filter(({ isOnline }) => isOnline);
+    const responses = new Map<string, readonly Condition[]>(online.map((node) => [node.nodeId, []]));
+    return this.#reportOf(responses.set(nodeId, await monitor.conditions(false)));
+  }
+
+  async stopObstacles(nodeId: string): Promise<string[]> {
+    const { nodes, rows, members, isOnBucket } = this.#deps;
+    if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
+    // A round that began before the call may have seen a node that the caller has stopped since.
+    await this.#asking;
+    const [responses, group] = await Promise.all([this.#ask(), members?.list()]);
+    if (!rows.isCurrent) return [staleView.message];
+    const votes = (name: string) =>
+      responses
+        .get(name)
+        ?.some(({ part, state }) => state === 'failing' && (part === 'metadata' || part === 'server')) === false;
+    const voters = group?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
+    return stopObstacles({ ...this.#viewOf(responses), voters, isOnBucket, votes }, nodeId);
+  }
+
+  #reportOf(responses: Responses): HealthReport {
+    const { monitor, rows } = this.#deps;
+    const view = this.#viewOf(responses);
+    const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
+    const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
+    const ofCluster = rows.isCurrent
+      ? [...nodeConditions(view), ...replicaConditions(view)]
+      : [{ ...staleView, part: parts.at(-1)! }, ...silent];
+    return healthReport([...monitor.parts, ...parts], [...[...responses.values()].flat(), ...ofCluster]);
+  }
+
+  #viewOf(responses: Responses): ClusterView {
+    const { nodes, rows } = this.#deps;
+    const hasAlwaysBeenAlone = nodes.list().length <= 1 && (rows.get(placementKey)?.version ?? 0) <= 1;
+    return {
+      nodes: nodes.list(),
+      map: this.#deps.map(),
+      replicasWanted: hasAlwaysBeenAlone ? 1 : (settingsIn(rows)?.replicas ?? 1),
+      responds: (name) => responses.has(name),
+      takesWrites: (name) =>
+        nodes.find(name)?.state !== 'maintenance' &&
+        responses.get(name)?.some(({ refusesWrites, code }) => refusesWrites || code === 'draining') === false,
+    };
+  }
+
+  /** Concurrent callers share one round. */
+  #ask(): Promise<Responses> {
+    this.#asking ??= this.#askAll().finally(() => {
+      this.#asking = undefined;
+    });
+    return this.#asking;
+  }
+
+  async #askAll(): Promise<Responses> {
+    const { nodeId, nodes, rows, monitor, clock, conditionsAt } = this.#deps;
+    const responses = new Map<string, readonly Condition[]>([[nodeId, []]]);
+    // An offline node would only make every report wait for the timeout.
+    const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
+    const timeout = new AbortController();
+    const cancel = clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
+    const askEach = async () => {
+      for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
+        const conditions = await conditionsAt(node.url, timeout.signal).catch(() => undefined);
+        if (conditions !== undefined)
+          responses.set(
+            node.nodeId,
+            conditions.map((each) => ({ ...each, node: node.nodeId })),
+          );
+      }
+    };
+    const askers = Array.from({ length: Math.min(waiting.length, limits.healthPeersAtOnceCountMax) }, askEach);
+    const [own] = await Promise.all([monitor.conditions(true), ...askers]);
+    cancel();
+    return responses.set(nodeId, own);
+  }
+}

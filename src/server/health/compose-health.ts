@@ -1,0 +1,68 @@
+// Chooses the health checks for the parts that this server has.
+
+import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { ErrorCode } from '../../base/errors.js';
+import type { Random } from '../../base/random.js';
+import { BucketStore } from '../../bucket/bucket-store.js';
+import { ClusterClient } from '../../client/cluster-client.js';
+import { transportOver } from '../../client/grpc/connect-transport.js';
+import { ensureClusterId } from '../../cluster/cluster-id.js';
+import type { Copies } from '../compose-copies.js';
+import type { ScrubComposition } from '../compose-scrubber.js';
+import type { ServerConfig } from '../config.js';
+import type { OpenedNodes } from '../follow-nodes.js';
+import type { Cache } from '../open-cache.js';
+import type { OpenedMetadata } from '../open-metadata.js';
+import { ClusterHealth } from './cluster-health.js';
+import type { HealthMonitor } from './health-monitor.js';
+import { etcdCheck, quorumCheck } from './metadata-checks.js';
+import { cacheCheck, diskFailure, diskSpaceCheck, scrubCheck, serverCheck } from './node-checks.js';
+import { bucketInventoryCheck } from './watched-bucket.js';
+
+export interface HealthDeps {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'store' | 'meta'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly monitor: HealthMonitor;
+  readonly serving: ServingState;
+  /** This server's own store, or that of its bucket. */
+  readonly own: BlobStore;
+  readonly metadata: OpenedMetadata;
+  readonly nodes: OpenedNodes;
+  readonly copies: Copies | undefined;
+  readonly cache: Cache | undefined;
+  readonly scrub: ScrubComposition | undefined;
+  lastWorkerDeathAt(): number | undefined;
+}
+
+export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
+  const { config, clock, monitor, own, copies, cache, scrub } = deps;
+  const { kv, members } = deps.metadata;
+  const { rows, nodes, peers } = deps.nodes;
+  const isOnBucket = own instanceof BucketStore;
+  monitor.add(serverCheck(deps));
+  if (config.store === undefined) monitor.add(diskSpaceCheck(deps.serving, config.data, isOnBucket ? undefined : own));
+  if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
+  if (scrub !== undefined)
+    monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, state: () => scrub.scrubber.state }));
+  if (isOnBucket) monitor.add(bucketInventoryCheck(() => own.difference));
+  if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows));
+  if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
+  return new ClusterHealth({
+    ...{ nodeId: config.nodeId, monitor, clock, rows, nodes, members, isOnBucket },
+    map: () => (copies?.isReplicated ? copies.map : undefined),
+    conditionsAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeConditions(signal),
+  });
+}
+
+/** The callback through which the local store and the local metadata announce that they refuse writes, and take them again. */
+export function diskReporter(monitor: HealthMonitor): (source: string, reason: ErrorCode | undefined) => void {
+  const reporters = new Map([['metadata', monitor.reporter('metadata')]]);
+  return (source, reason) => {
+    const report = reporters.get(source) ?? monitor.reporter('disk');
+    reporters.set(source, report);
+    report(reason === undefined ? [] : [diskFailure(reason)]);
+  };
+}

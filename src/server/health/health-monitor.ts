@@ -1,0 +1,115 @@
+// Runs the health checks of one server, and keeps its readiness in step with their results. To report something new, add a check
+// in `compose-health.ts`, and its code to docs/HEALTH.md. A check never runs twice at a time; one that hangs or throws is unknown.
+
+import type { ServingState } from '../../api/rpc/serving-state.js';
+import { type Clock, sleep } from '../../base/clock.js';
+import type { Condition, HealthPart } from '../../base/health.js';
+import { limits } from '../../base/limits.js';
+
+/** A condition as its check reports it. The monitor adds the part and the node. */
+export type Finding = Omit<Condition, 'part'>;
+
+export interface HealthCheck {
+  readonly part: HealthPart;
+  /** Every node finds the same, as with a bucket, so the findings name no node. */
+  readonly isShared?: boolean;
+  /** A check that can refuse writes also runs this often. Others run only for a report. */
+  readonly everyMilliseconds?: number;
+  /** `isAsked`: an operator waits for the result, so the check may spend a request to be sure. */
+  read(isAsked: boolean): readonly Finding[] | Promise<readonly Finding[]>;
+}
+
+export interface HealthMonitorDeps {
+  readonly nodeId: string;
+  readonly serving: Pick<ServingState, 'setReadOnly'>;
+  readonly clock: Clock;
+}
+
+interface Source {
+  readonly check: HealthCheck;
+  findings: readonly Finding[];
+  running?: { readonly since: number; readonly done: Promise<void> } | undefined;
+}
+
+export class HealthMonitor {
+  readonly #deps: HealthMonitorDeps;
+  readonly #sources: Source[] = [];
+  #isClosed = false;
+
+  constructor(deps: HealthMonitorDeps) {
+    this.#deps = deps;
+  }
+
+  get parts(): HealthPart[] {
+    return this.#sources.map(({ check }) => check.part);
+  }
+
+  add(check: HealthCheck): void {
+    const source: Source = { check, findings: [] };
+    this.#sources.push(source);
+    const { everyMilliseconds } = check;
+    if (everyMilliseconds === undefined) return;
+    const poll = () => {
+      if (this.#isClosed) return;
+      void this.#run(source, false).then(() => this.#deps.clock.after(everyMilliseconds, poll));
+    };
+    poll();
+  }
+
+  /** For a part that announces its changes. Readiness follows each call of the returned function immediately. */
+  reporter(part: HealthPart): (findings: readonly Finding[]) => void {
+    const source: Source = { check: { part, read: () => source.findings }, findings: [] };
+    this.#sources.push(source);
+    return (findings) => this.#record(source, findings);
+  }
+
+  /** Runs all checks. Never rejects, and waits for at most `healthWaitMillisecondsMax`. */
+  async conditions(isAsked: boolean): Promise<Condition[]> {
+    const { clock, nodeId } = this.#deps;
+    const done = new AbortController();
+    void Promise.all(this.#sources.map((source) => this.#run(source, isAsked))).then(() => done.abort());
+    await sleep(clock, limits.healthWaitMillisecondsMax, done.signal);
+    return this.#sources.flatMap(({ check: { part, isShared }, findings, running }) => {
+      const isStale = running !== undefined && clock.monotonic() - running.since > limits.healthStaleMilliseconds;
+      const current = isStale && findings.length === 0 ? [unknown(part, 'does not finish')] : findings;
+      return current.map((finding) => ({ part, ...(!isShared && { node: nodeId }), ...finding }));
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  #run(source: Source, isAsked: boolean): Promise<void> {
+    if (source.running !== undefined) return source.running.done;
+    const { check } = source;
+    const failed = (error: unknown) => [unknown(check.part, `failed: ${(error as Error).message}`)];
+    let result: ReturnType<HealthCheck['read']>;
+    try {
+      result = check.read(isAsked);
+    } catch (error) {
+      result = failed(error);
+    }
+    if (!(result instanceof Promise)) {
+      this.#record(source, result);
+      return Promise.resolve();
+    }
+    const done = result.catch(failed).then((findings) => {
+      source.running = undefined;
+      this.#record(source, findings);
+    });
+    source.running = { since: this.#deps.clock.monotonic(), done };
+    return done;
+  }
+
+  #record(source: Source, findings: readonly Finding[]): void {
+    source.findings = findings;
+    const reason = findings.find(({ refusesWrites }) => refusesWrites)?.code;
+    this.#deps.serving.setReadOnly(`check ${this.#sources.indexOf(source)}`, reason);
+  }
+}
+
+function unknown(part: HealthPart, outcome: string): Finding {
+  const message = `the check of the ${part} ${outcome}`;
+  return { code: 'check_failed', state: 'unknown', message, advice: "read the server's log" };
+}

@@ -1,0 +1,98 @@
+// Health checks of metadata that several servers share: a Raft group or etcd, and this node's registration there.
+
+import type { Clock } from '../../base/clock.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { clusterIdKey } from '../../cluster/cluster-id.js';
+import type { ClusterMember } from '../../cluster/cluster-member.js';
+import type { FollowedRows } from '../../meta/followed-rows.js';
+import { textKey } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Finding, HealthCheck } from './health-monitor.js';
+
+const refusal = { state: 'failing', refusesWrites: true } as const;
+
+const noLeader: Finding = {
+  ...refusal,
+  code: 'no_leader',
+  message: 'the Raft group has no leader that this node can reach: writes are refused',
+  advice: 'start or reconnect its members until a majority runs; if a majority is lost for good, see docs/FAILURES.md',
+};
+
+const etcdUnreachable: Finding = {
+  ...refusal,
+  code: 'etcd_unreachable',
+  message: 'etcd does not respond, or has no leader: writes are refused',
+  advice: 'start or reconnect the members of etcd until a majority runs',
+};
+
+/** The watch of the cluster's rows ends when this node is cut off, so this check costs no request. */
+export function quorumCheck(engine: 'raft' | 'etcd', rows: Pick<FollowedRows, 'isCurrent'>): HealthCheck {
+  return {
+    part: 'metadata',
+    everyMilliseconds: limits.healthCheckMilliseconds,
+    read: () => (rows.isCurrent ? [] : [engine === 'raft' ? noLeader : etcdUnreachable]),
+  };
+}
+
+/**
+ * Finds an etcd that responds but is of no use. The probe is a transaction whose write never happens: etcd refuses it all the same
+ * when its quota is full, and otherwise it reads the cluster's id.
+ */
+export function etcdCheck(
+  kv: Pick<KvStore, 'txn'>,
+  rows: Pick<FollowedRows, 'isCurrent'>,
+  clusterId: string,
+): HealthCheck {
+  const key = textKey(clusterIdKey);
+  const probe = {
+    compares: [{ key, target: 'version', is: '<', value: 0 }],
+    success: [{ kind: 'put', key, value: Buffer.from(clusterId) }],
+    failure: [{ kind: 'range', range: { start: key } }],
+  } as const;
+  return {
+    part: 'metadata',
+    everyMilliseconds: limits.etcdProbeMilliseconds,
+    async read() {
+      try {
+        const [result] = (await kv.txn(probe)).results;
+        const found = result?.kind === 'range' ? result.items[0] : undefined;
+        if (found !== undefined && Buffer.from(found.value).toString() === clusterId) return [];
+        const message = "etcd no longer has this cluster's metadata: it was wiped or replaced";
+        const advice = 'stop the servers, restore a snapshot of etcd or a backup, and start them again';
+        return [{ ...refusal, code: 'metadata_replaced', message, advice }];
+      } catch (error) {
+        if (errorCode(error) === 'no_space') {
+          const advice = 'compact and defragment etcd, or raise its quota, and run `etcdctl alarm disarm`';
+          return [{ ...refusal, code: 'etcd_full', message: 'etcd has reached its quota: writes are refused', advice }];
+        }
+        // `quorumCheck` reports that.
+        if (!rows.isCurrent) return [];
+        return [{ ...etcdUnreachable, message: `a write failed (${(error as CairnError).message})` }];
+      }
+    },
+  };
+}
+
+/** Finds a node that was removed, that has the name of another one, or whose heartbeats keep failing. */
+export function membershipCheck(
+  member: Pick<ClusterMember, 'trouble'>,
+  rows: Pick<FollowedRows, 'isCurrent'>,
+  clock: Pick<Clock, 'monotonic'>,
+): HealthCheck {
+  return {
+    part: 'nodes',
+    everyMilliseconds: limits.healthCheckMilliseconds,
+    read() {
+      const { trouble } = member;
+      if (trouble === undefined || !rows.isCurrent) return [];
+      const { message } = trouble.error as Error;
+      if (['failed_precondition', 'already_exists'].includes(errorCode(trouble.error))) {
+        return [{ ...refusal, code: 'not_a_member', message, advice: 'stop this node' }];
+      }
+      if (clock.monotonic() - trouble.since < limits.heartbeatTroubleMilliseconds) return [];
+      const advice = 'check that the nodes can reach each other at the addresses that `cairn cluster nodes` prints';
+      return [{ code: 'heartbeats_fail', state: 'degraded', message: `heartbeats fail: ${message}`, advice }];
+    },
+  };
+}

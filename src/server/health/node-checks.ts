@@ -1,0 +1,119 @@
+// Health checks of what one server has by itself: its process, its disk, its cache and its scrubber.
+
+import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { ErrorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { count, formatBytes } from '../../base/quantities.js';
+import type { ScrubState } from '../../cas/scrub/scrubber.js';
+import type { Evictor } from '../../retain/evictor.js';
+import type { Finding, HealthCheck } from './health-monitor.js';
+
+const freeSpace = 'free space on its file system, or delete what is not needed (`cairn du` shows what takes the space)';
+
+/** For the error with which the local store or the local metadata refuses writes. */
+export function diskFailure(code: ErrorCode): Finding {
+  const failure = { code, state: 'failing', refusesWrites: true } as const;
+  if (code === 'no_space') return { ...failure, message: 'the disk is full: writes are refused', advice: freeSpace };
+  if (code === 'corrupt') {
+    const message = 'the metadata has lost an acknowledged write: writes are refused';
+    return { ...failure, message, advice: "read the server's log, and restore a backup" };
+  }
+  const advice = "read the server's log, repair or replace the disk, and restart the server";
+  return { ...failure, message: 'a write to the disk has failed: writes are refused', advice };
+}
+
+export function serverCheck(deps: {
+  readonly serving: Pick<ServingState, 'status'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  /** By the monotonic clock; undefined if no worker has died. */
+  lastWorkerDeathAt(): number | undefined;
+}): HealthCheck {
+  return {
+    part: 'server',
+    read() {
+      const found: Finding[] = [];
+      if (deps.serving.status === 'draining') {
+        found.push({ code: 'draining', state: 'failing', message: 'the server is stopping', advice: 'start it again' });
+      }
+      const age = deps.clock.monotonic() - (deps.lastWorkerDeathAt() ?? Number.NEGATIVE_INFINITY);
+      if (age < limits.workerDeathReportedMilliseconds) {
+        const message = `a worker thread died ${Math.round(age / 1000)} s ago, and its clients had to reconnect`;
+        found.push({ code: 'worker_died', state: 'degraded', message, advice: 'report the cause in the log as a bug' });
+      }
+      return found;
+    },
+  };
+}
+
+/** `store` is undefined where the blobs are not on this disk. */
+export function diskSpaceCheck(
+  serving: Pick<ServingState, 'reason'>,
+  directory: string,
+  store: Pick<BlobStore, 'usage'> | undefined,
+): HealthCheck {
+  return {
+    part: 'disk',
+    async read() {
+      const [{ freeBytes }, usage] = await Promise.all([diskSpaceOf(directory), store?.usage()]);
+      const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskParts);
+      if (freeBytes >= wanted || serving.reason === 'no_space') return [];
+      const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
+      return [{ code: 'little_space', state: 'degraded', message, advice: freeSpace }];
+    },
+  };
+}
+
+/** A cache that is as full as it is meant to be is ok. */
+export function cacheCheck(evictor: Pick<Evictor, 'obstacle'>): HealthCheck {
+  return {
+    part: 'cache',
+    read() {
+      const { obstacle } = evictor;
+      if (obstacle === undefined) return [];
+      const state = obstacle.isFull ? 'failing' : 'degraded';
+      if (obstacle.error !== undefined) {
+        const message = `eviction fails: ${obstacle.error.message}`;
+        return [{ code: 'eviction_fails', state, message, advice: 'remove that cause; eviction resumes by itself' }];
+      }
+      if (!obstacle.isFull) return [];
+      const message = 'the cache refuses new blobs: all that it holds is leased, or referenced by a name';
+      const advice = 'raise --max-size, shorten --keep, or delete names (`cairn du` shows what they reference)';
+      return [{ code: 'cache_full', state, message, advice }];
+    },
+  };
+}
+
+export function scrubCheck(deps: {
+  readonly clock: Pick<Clock, 'now'>;
+  /** In a bucket, which is scrubbed only on demand. */
+  readonly isInBucket: boolean;
+  state(): ScrubState;
+}): HealthCheck {
+  const { clock, isInBucket } = deps;
+  return {
+    part: 'scrub',
+    isShared: isInBucket,
+    read() {
+      const { damaged, unreadable, checkedSince } = deps.state();
+      const found: Finding[] = [];
+      if (damaged > 0) {
+        const message = `${count(damaged, 'blob is', 'blobs are')} damaged`;
+        const advice = '`cairn scrub` lists the damage: store the same bytes again, or restore them from a backup';
+        found.push({ code: 'damaged_blobs', state: 'degraded', message, advice });
+      }
+      if (unreadable > 0) {
+        const message = `${count(unreadable, 'blob', 'blobs')} could not be read`;
+        const advice = `read the server's log, repair the ${isInBucket ? 'bucket' : 'disk'}, and run \`cairn scrub --now\``;
+        found.push({ code: 'unreadable_blobs', state: 'degraded', message, advice });
+      }
+      if (!isInBucket && checkedSince > 0 && clock.now() - checkedSince > 2 * limits.scrubRoundMilliseconds) {
+        const message = 'some blobs have not been scrubbed for twice the intended time';
+        found.push({ code: 'scrub_overdue', state: 'unknown', message, advice: 'run `cairn scrub --now`' });
+      }
+      return found;
+    },
+  };
+}

@@ -1,0 +1,116 @@
+// The health of a cluster's nodes and replicas, as a function of its placement and of which nodes respond.
+
+import type { Condition } from '../../base/health.js';
+import { count } from '../../base/quantities.js';
+import type { ClusterNode } from '../../cluster/node-rows.js';
+import type { ClusterMap } from '../../replication/cluster-map.js';
+import { lostGroups } from '../../replication/lost-copies.js';
+import { majority } from '../../replication/placement.js';
+
+/** What one node knows of its cluster at a moment. */
+export interface ClusterView {
+  readonly nodes: readonly ClusterNode[];
+  /** Undefined unless blobs are replicated over the nodes' disks. */
+  readonly map:
+    | Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange' | 'withOldBlobs'>
+    | undefined;
+  /** The replication factor; 1 for a server that has always been alone. */
+  readonly replicasWanted: number;
+  responds(nodeId: string): boolean;
+  /** Whether the node responds, has a disk that takes writes, and is not in maintenance. */
+  takesWrites(nodeId: string): boolean;
+}
+
+/** A node's name as an argument of a command. */
+function word(name: string): string {
+  return /^\w[\w.:@-]*$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
+}
+
+export function nodeConditions({ nodes, map, responds }: ClusterView): Condition[] {
+  return nodes.flatMap(({ nodeId, url, state, isOnline }): Condition[] => {
+    const about = { part: 'nodes', state: 'degraded', node: nodeId } as const;
+    const name = word(nodeId);
+    const found: Condition[] = [];
+    const held = partitionsOf(map, nodeId);
+    if (!responds(nodeId)) {
+      found.push({
+        ...about,
+        code: isOnline ? 'node_unreachable' : 'node_offline',
+        message: isOnline ? `the node does not respond at ${url}` : 'the node is offline',
+        advice: `start it; if it or its disk is gone for good, run \`cairn cluster replace ${name}\``,
+      });
+    }
+    if (state === 'maintenance') {
+      const advice = `when the maintenance is over, run \`cairn cluster maintenance ${name} off\``;
+      found.push({
+        ...about,
+        code: 'maintenance',
+        message: 'the node is in maintenance, and takes no new blobs',
+        advice,
+      });
+    } else if (state === 'draining' && held > 0) {
+      const message = `the node is draining, and still holds ${count(held, 'partition', 'partitions')}`;
+      const advice = `wait; the drain needs enough other nodes for all replicas. \`cairn cluster drain ${name} off\` cancels it`;
+      found.push({ ...about, code: 'node_draining', message, advice });
+    } else if (state === 'draining' && responds(nodeId)) {
+      const advice = `stop it and run \`cairn cluster replace ${name}\`, or keep it with \`cairn cluster drain ${name} off\``;
+      found.push({ ...about, code: 'node_drained', message: 'the node is drained, and holds no replicas', advice });
+    }
+    return found;
+  });
+}
+
+export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: ClusterView): Condition[] {
+  if (map === undefined) return [];
+  const { groups } = map.placement;
+  const known = new Set(nodes.map(({ nodeId }) => nodeId));
+  const isKnown = (nodeId: string) => known.has(nodeId);
+  const share = (partitions: number) => `${partitions} of ${count(groups.length, 'partition', 'partitions')}`;
+  const found: Condition[] = [];
+  const add = (condition: Omit<Condition, 'part'>) => found.push({ part: 'replicas', ...condition });
+
+  if (map.placementRevision === 0) {
+    const message = 'no node has been chosen yet to hold blobs: writes are refused';
+    add({ code: 'no_placement', state: 'failing', message, advice: 'start the other nodes of the cluster' });
+    return found;
+  }
+  const lost = new Set(lostGroups({ map }, isKnown));
+  if (lost.size > 0) {
+    const message = `${share(lost.size)} may have lost blobs with the nodes that are gone, and refuse writes`;
+    const advice = '`cairn cluster accept-loss` estimates the loss, and `cairn cluster accept-loss --yes` resumes';
+    add({ code: 'partitions_lost', state: 'failing', message, advice });
+  }
+  const withoutQuorum = groups.filter(
+    (group, index) => !lost.has(index) && group.replicas.filter(takesWrites).length < majority(group),
+  );
+  if (withoutQuorum.length > 0) {
+    const message = `${share(withoutQuorum.length)} have no quorum of replicas, and refuse writes`;
+    add({ code: 'no_write_quorum', state: 'failing', message, advice: 'bring back the nodes that are named here' });
+  }
+  const repairing = groups.filter(
+    ({ replicas, joining }, index) =>
+      !lost.has(index) && (joining.length > 0 || replicas.some((nodeId) => map.isBehind(nodeId, index))),
+  );
+  if (repairing.length > 0 || map.withOldBlobs.length > 0) {
+    const message = `${repairing.length > 0 ? share(repairing.length) : 'some partitions'} have a replica that lacks blobs`;
+    const advice = 'wait: a node that runs and takes writes fetches what it lacks by itself';
+    add({ code: 'stale_replicas', state: 'degraded', message, advice });
+  }
+  const fewest = Math.min(...new Set(groups.map(({ replicas }) => replicas.filter(isKnown).length)));
+  if (fewest < replicasWanted) {
+    const candidates = nodes.filter(({ roles, state }) => roles.includes('datanode') && state !== 'draining').length;
+    const advice =
+      candidates >= replicasWanted
+        ? 'wait: the other nodes make the missing replicas'
+        : `add ${count(replicasWanted - candidates, 'node', 'nodes')}, or accept less redundancy with ` +
+          `\`cairn cluster replicas ${Math.max(1, candidates)}\``;
+    const message = `some blobs have only ${fewest} of ${replicasWanted} replicas`;
+    add({ code: 'too_few_replicas', state: 'degraded', message, advice });
+  }
+  return found;
+}
+
+function partitionsOf(map: ClusterView['map'], nodeId: string): number {
+  const groups = map?.placement.groups ?? [];
+  return groups.filter(({ replicas, leaving }) => replicas.includes(nodeId) || leaving.includes(nodeId)).length;
+}

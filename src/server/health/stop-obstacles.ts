@@ -1,0 +1,54 @@
+// Whether a node may be stopped now: afterwards every blob must still be readable, and every write must still find its quorums.
+
+import { count } from '../../base/quantities.js';
+import { majority } from '../../replication/placement.js';
+import type { ClusterView } from './replica-conditions.js';
+
+export interface StopView extends ClusterView {
+  /** The voters of the Raft group; undefined with other engines. */
+  readonly voters: readonly string[] | undefined;
+  /** Whether all nodes serve the blobs of one bucket. */
+  readonly isOnBucket: boolean;
+  /** Whether the node responds, and takes part in the metadata. */
+  votes(nodeId: string): boolean;
+}
+
+/** What would fail without the node. Empty if it may be stopped. */
+export function stopObstacles(view: StopView, nodeId: string): string[] {
+  const { nodes, map, voters, isOnBucket, takesWrites, votes } = view;
+  const isOther = (name: string) => name !== nodeId;
+  const names = (some: Iterable<string>) => [...new Set(some)].sort().join(', ');
+  if (nodes.length === 1) return [`${nodeId} is the only server`];
+  const obstacles: string[] = [];
+
+  if (voters?.includes(nodeId) && voters.filter(isOther).filter(votes).length <= voters.length / 2) {
+    const away = voters.filter(isOther).filter((name) => !votes(name));
+    const cause = away.length > 0 ? `unavailable: ${names(away)}` : `it has only ${voters.length} voters`;
+    obstacles.push(`the Raft group would lose its majority (${cause})`);
+  }
+  if (isOnBucket) {
+    if (!nodes.some((node) => isOther(node.nodeId) && takesWrites(node.nodeId))) {
+      obstacles.push('no other server is ready');
+    }
+    return obstacles;
+  }
+  if (map === undefined || map.withOldBlobs.includes(nodeId)) {
+    return [...obstacles, `${nodeId} may have blobs that no other node has`];
+  }
+  const unfit: string[] = [];
+  const atRisk = map.placement.groups.filter((group, index) => {
+    if (!group.replicas.includes(nodeId) && !group.leaving.includes(nodeId)) return false;
+    const isFit = (name: string) => takesWrites(name) && !map.isBehind(name, index);
+    const others = group.replicas.filter(isOther);
+    if (others.filter(isFit).length >= majority(group)) return false;
+    unfit.push(...others.filter((name) => !isFit(name)));
+    return true;
+  });
+  if (atRisk.length > 0) {
+    const cause = unfit.length > 0 ? `unavailable or stale: ${names(unfit)}` : 'they have too few replicas';
+    obstacles.push(
+      `${count(atRisk.length, 'partition', 'partitions')} would have no quorum of current replicas (${cause})`,
+    );
+  }
+  return obstacles;
+}

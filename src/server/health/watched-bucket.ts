@@ -1,0 +1,133 @@
+// An object store that remembers which kinds of request have failed, and the health check that reports them. A server that is not
+// ready gets no traffic, so a probe, not the next request of a client, finds out that the bucket works again.
+
+import { type Clock, sleep } from '../../base/clock.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { count } from '../../base/quantities.js';
+import type { Difference } from '../../bucket/order-rows.js';
+import type { ObjectStore } from '../../objects/object-store.js';
+import type { Finding, HealthCheck } from './health-monitor.js';
+
+type Access = 'writes' | 'reads' | 'deletes';
+
+/** Errors that tell of the bucket. Others tell of the caller, or of the bytes that it sends. */
+const bucketErrors = new Set(['storage', 'no_space', 'unavailable', 'unimplemented']);
+
+export interface WatchedBucket {
+  readonly objects: ObjectStore;
+  readonly check: HealthCheck;
+}
+
+export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
+  const failures = new Map<Access, CairnError>();
+  let writtenAt = clock.monotonic();
+  let probeBytes = 1;
+  let probing: Promise<void> | undefined;
+
+  async function watched<T>(access: Access, request: Promise<T>): Promise<T> {
+    try {
+      return await request;
+    } catch (error) {
+      if (bucketErrors.has(errorCode(error))) failures.set(access, error as CairnError);
+      throw error;
+    }
+  }
+
+  async function written(sizeBytes: number, request: Promise<void>): Promise<void> {
+    try {
+      await watched('writes', request);
+      writtenAt = clock.monotonic();
+    } catch (error) {
+      // A bucket near its quota takes a small object and refuses a large one.
+      probeBytes = Math.min(2 ** Math.ceil(Math.log2(Math.max(1, sizeBytes))), limits.bucketProbeBytesMax);
+      throw error;
+    }
+  }
+
+  async function probe(): Promise<void> {
+    // A name always means the same bytes.
+    const name = `probes/${probeBytes}`;
+    const attempt = (access: Access, request: Promise<unknown>) =>
+      watched(access, request).then(
+        () => failures.delete(access),
+        () => {},
+      );
+    await attempt('writes', written(probeBytes, objects.put(name, [new Uint8Array(probeBytes)])));
+    await Promise.all([
+      attempt('reads', objects.get(name, { start: 0, end: 1 })),
+      attempt('deletes', objects.delete([name])),
+    ]);
+    if (!failures.has('writes')) probeBytes = 1;
+  }
+
+  return {
+    objects: {
+      put: (name, pieces, options) =>
+        written(
+          pieces.reduce((sum, { length }) => sum + length, 0),
+          objects.put(name, pieces, options),
+        ),
+      putLarge: (name, sizeBytes, ...rest) => written(sizeBytes, objects.putLarge(name, sizeBytes, ...rest)),
+      get: (...request) => watched('reads', objects.get(...request)),
+      delete: (names) => watched('deletes', objects.delete(names)),
+      list: (prefix) => objects.list(prefix),
+      deleteUnfinished: (prefix) => objects.deleteUnfinished(prefix),
+      close: () => objects.close(),
+    },
+    check: {
+      part: 'bucket',
+      everyMilliseconds: limits.healthCheckMilliseconds,
+      async read(isAsked) {
+        const isOld = clock.monotonic() - writtenAt > limits.bucketProbeMilliseconds;
+        // A key without the right to delete is a lasting state, which is not worth a probe every second.
+        const isBroken = failures.has('writes') || failures.has('reads');
+        if (isBroken || (isAsked && (isOld || failures.size > 0))) {
+          probing ??= probe().finally(() => {
+            probing = undefined;
+          });
+          // A probe of a bucket that is down takes long, and must not delay the report of what has failed already.
+          await Promise.race([probing, sleep(clock, limits.healthWaitMillisecondsMax / 2)]);
+        }
+        if (failures.size === 0 && probing !== undefined) await probing;
+        return [...failures].map(([access, error]) => accessFinding(access, error));
+      },
+    },
+  };
+}
+
+function accessFinding(access: Access, error: CairnError): Finding {
+  return {
+    code: `bucket_${access}_fail`,
+    state: access === 'deletes' ? 'degraded' : 'failing',
+    message: `${access} fail in the ${error.message}`,
+    advice:
+      errorCode(error) === 'unavailable'
+        ? 'restore the connection to the object store; the server resumes by itself'
+        : "check the key's permissions and the bucket's quota; the server resumes by itself",
+    ...(access === 'writes' && { refusesWrites: true }),
+  };
+}
+
+/** Reports where the bucket and the metadata were last found to differ. */
+export function bucketInventoryCheck(difference: () => Difference): HealthCheck {
+  const advice = 'run `cairn rebuild` with the flags of a server';
+  return {
+    part: 'bucket',
+    isShared: true,
+    read() {
+      const { forgotten, missing } = difference();
+      const found: Finding[] = [];
+      if (forgotten > 0) {
+        const objects = count(forgotten, 'object', 'objects');
+        const message = `the metadata is older than the bucket, and does not know ${objects}; none of them is deleted`;
+        found.push({ code: 'forgotten_objects', state: 'failing', message, advice });
+      }
+      if (missing > 0) {
+        const message = `the bucket lacks ${count(missing, 'object', 'objects')} that the metadata names`;
+        found.push({ code: 'missing_objects', state: 'failing', message, advice });
+      }
+      return found;
+    },
+  };
+}

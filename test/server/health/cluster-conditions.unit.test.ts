@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest';
+import type { NodeState } from '../../../src/cluster/cluster.js';
+import { nodeConditions, replicaConditions } from '../../../src/server/health/replica-conditions.js';
+import { type StopView, stopObstacles } from '../../../src/server/health/stop-obstacles.js';
+
+interface Situation {
+  /** Each letter is a node. */
+  readonly nodes?: string;
+  readonly replicas?: string;
+  readonly joining?: string;
+  readonly stale?: string;
+  readonly silent?: string;
+  readonly full?: string;
+  readonly states?: Readonly<Record<string, NodeState>>;
+  readonly view?: Partial<StopView>;
+}
+
+function viewOf(situation: Situation): StopView {
+  const { nodes = 'abc', replicas = 'abc', joining = '', stale = '', silent = '', full = '', states = {} } = situation;
+  const responds = (name: string) => nodes.includes(name) && !silent.includes(name) && states[name] !== 'offline';
+  return {
+    nodes: [...nodes].map((nodeId) => ({
+      ...{ nodeId, url: `http://${nodeId}`, zone: '', capabilities: [], capacityBytes: 1, since: 0 },
+      roles: ['master', 'datanode'],
+      state: states[nodeId] ?? 'online',
+      isOnline: states[nodeId] !== 'offline',
+    })),
+    map: {
+      placement: { bits: 0, groups: [{ replicas: [...replicas], joining: [...joining], leaving: [] }] },
+      placementRevision: 1,
+      withOldBlobs: [],
+      isBehind: (name) => stale.includes(name),
+      onChange: () => () => {},
+    },
+    replicasWanted: 3,
+    responds,
+    takesWrites: (name) => responds(name) && !full.includes(name) && states[name] !== 'maintenance',
+    votes: responds,
+    voters: [...nodes],
+    isOnBucket: false,
+    ...situation.view,
+  };
+}
+
+describe('conditions', () => {
+  it.each<Situation & { name: string; want: string[] }>([
+    { name: 'nothing', want: [] },
+    { name: 'a node that was just killed', silent: 'c', want: ['node_unreachable c'] },
+    { name: 'an offline node', states: { c: 'offline' }, stale: 'c', want: ['node_offline c', 'stale_replicas'] },
+    { name: 'two full disks', full: 'bc', want: ['no_write_quorum'] },
+    {
+      name: 'maintenance of two',
+      states: { b: 'maintenance', c: 'maintenance' },
+      want: ['maintenance b', 'maintenance c', 'no_write_quorum'],
+    },
+    {
+      name: 'a drain',
+      nodes: 'abcd',
+      joining: 'd',
+      states: { c: 'draining' },
+      want: ['node_draining c', 'stale_replicas'],
+    },
+    { name: 'the end of a drain', nodes: 'abcd', states: { d: 'draining' }, want: ['node_drained d'] },
+    { name: 'a replaced node without a successor', nodes: 'ab', want: ['too_few_replicas'] },
+    { name: 'a lost partition', nodes: 'a', stale: 'a', want: ['partitions_lost', 'too_few_replicas'] },
+    { name: 'nothing where one replica is wanted', nodes: 'a', replicas: 'a', view: { replicasWanted: 1 }, want: [] },
+  ])('reports $name', ({ want, ...situation }) => {
+    const view = viewOf(situation);
+    const found = [...nodeConditions(view), ...replicaConditions(view)];
+    expect(found.map(({ code, node }) => (node === undefined ? code : `${code} ${node}`))).toEqual(want);
+  });
+
+  it('quotes a name that a shell would split', () => {
+    const [node] = viewOf({}).nodes;
+    const [condition] = nodeConditions({ ...viewOf({}), nodes: [{ ...node!, nodeId: "it's $1" }] });
+    expect(condition!.advice).toContain("`cairn cluster replace 'it'\\''s $1'`");
+  });
+});
+
+it.each<Situation & { name: string; want: RegExp[] }>([
+  { name: 'a healthy cluster', want: [] },
+  { name: 'a node that is down itself', silent: 'a', stale: 'a', want: [] },
+  { name: 'another node down', silent: 'b', want: [/majority \(unavailable: b\)/, /stale: b\)/] },
+  { name: 'another node that still catches up', stale: 'c', want: [/stale: c\)/] },
+  { name: 'another node with a full disk', full: 'c', want: [/stale: c\)/] },
+  { name: 'a node without replicas or a vote', replicas: 'bc', view: { voters: ['b', 'c'] }, silent: 'c', want: [] },
+  { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
+  { name: 'two nodes', nodes: 'ab', replicas: 'ab', want: [/only 2 voters/, /too few replicas/] },
+  { name: 'nodes that keep their own blobs', view: { map: undefined }, want: [/no other node has/] },
+  { name: 'a bucket with a ready server', view: { isOnBucket: true, voters: undefined }, silent: 'b', want: [] },
+  {
+    name: 'a bucket without one',
+    view: { isOnBucket: true, voters: undefined },
+    silent: 'b',
+    full: 'c',
+    want: [/no other server/],
+  },
+])('knows whether a node may stop in $name', ({ want, ...situation }) => {
+  expect(stopObstacles(viewOf(situation), 'a')).toEqual(want.map((text) => expect.stringMatching(text)));
+});

@@ -1,0 +1,101 @@
+// What status, the probes and the metrics say of real processes while the metadata or other nodes fail.
+
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { etcdProgram, startEtcd } from '../../support/etcd.js';
+import { withDirectory } from '../../support/local-store.js';
+import { RaftProcesses } from '../../support/raft-processes.js';
+import { describeWith } from '../../support/shared.js';
+
+/** The conditions that `cairn status` reports, each with its node. Its exit code must agree. */
+async function problemsAt(server: string): Promise<string[]> {
+  const { code, stdout } = await runCairn(['status', '--json'], { server });
+  const { problems } = JSON.parse(stdout) as { problems: { code: string; node?: string }[] };
+  expect(code).toBe(problems.length === 0 ? exitCodes.ok : exitCodes.unwell);
+  return problems.map(({ code, node }) => (node === undefined ? code : `${code} ${node}`));
+}
+
+async function probe(url: string): Promise<object> {
+  const response = await fetch(url).catch(() => undefined);
+  return { http: response?.status, ...((await response?.json()) as object) };
+}
+
+it('reports dead nodes at once, a lost quorum, and the peers that a starting node waits for', () =>
+  withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3);
+    try {
+      const server = group.urlOf('master-1')!;
+      const cluster = (...args: string[]) => runCairn(['cluster', ...args], { server });
+      await expect.poll(() => problemsAt(server)).toEqual([]);
+      expect(await cluster('ok-to-stop', 'master-2', '--wait', '2m')).toMatchObject({ code: exitCodes.ok });
+
+      await group.kill('master-3');
+      expect(await problemsAt(server)).toContainEqual(expect.stringMatching(/^node_\w+ master-3$/));
+      expect(await cluster('status')).toMatchObject({
+        code: exitCodes.unwell,
+        stdout: expect.stringContaining('master-3'),
+      });
+      expect(await cluster('ok-to-stop', 'master-2')).toMatchObject({ code: exitCodes.unwell });
+      await expect.poll(async () => (await cluster('ok-to-stop', 'master-3')).code).toBe(exitCodes.ok);
+
+      await group.kill('master-2');
+      await expect
+        .poll(() => probe(`${server}/healthz`))
+        .toEqual({ http: 503, status: 'read_only', reason: 'no_leader' });
+      expect(await probe(`${server}/livez`)).toEqual({ http: 200, status: 'alive' });
+      expect(await problemsAt(server)).toEqual(expect.arrayContaining(['no_leader master-1', 'cut_off']));
+      expect((await cluster('status')).stdout).toMatch(/^\S+ is failing: 3 nodes\n/);
+      const metrics = await (await fetch(`${server}/metrics`)).text();
+      for (const line of ['cairn_health{part="metadata"} 3', 'cairn_health{part="replicas"} 2', 'cairn_read_only 1']) {
+        expect(metrics).toContain(`${line}\n`);
+      }
+
+      await group.kill('master-1');
+      const starting = group.start('master-1');
+      await expect
+        .poll(() => probe(`${server}/healthz`))
+        .toEqual({ http: 503, status: 'starting', waiting_for: expect.arrayContaining(['master-2', 'master-3']) });
+      expect(await probe(`${server}/livez`)).toEqual({ http: 200, status: 'alive' });
+      expect((await runCairn(['status'], { server })).stdout).toMatch(/waits for master-[23], master-[23]\n/);
+      await Promise.all([starting, group.start('master-2'), group.start('master-3')]);
+      await expect.poll(() => problemsAt(server)).toEqual([]);
+    } finally {
+      await group.stop();
+    }
+  }));
+
+describeWith('etcd', 'etcd', etcdProgram, (program) => {
+  it('reports an etcd that is over its quota, dead, or wiped', () =>
+    withDirectory(async (directory) => {
+      const etcd = await startEtcd(program, 1);
+      const [member] = etcd.members;
+      const flags = ['--data', join(directory, 'data'), '--meta', 'etcd', '--etcd', member!.url];
+      const server = await startCairnServer(flags, { ownProcess: true });
+      const call = async (path: string, body: object) => {
+        const response = await fetch(`${member!.url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+        expect(response.status).toBe(200);
+      };
+      const reason = async () => ((await probe(`${server.url}/healthz`)) as { reason?: string }).reason;
+      try {
+        await expect.poll(() => problemsAt(server.url)).toEqual([]);
+        await call('maintenance/alarm', { action: 'ACTIVATE', alarm: 'NOSPACE', memberID: '1' });
+        await expect.poll(() => problemsAt(server.url)).toContain('etcd_full node-1');
+        expect(await reason()).toBe('etcd_full');
+        await call('maintenance/alarm', { action: 'DEACTIVATE', alarm: 'NOSPACE', memberID: '1' });
+        await expect.poll(reason).toBe(undefined);
+
+        await member!.kill();
+        await expect.poll(reason).toBe('etcd_unreachable');
+        await member!.start();
+        await expect.poll(() => problemsAt(server.url)).toEqual([]);
+
+        await call('kv/deleterange', { key: btoa('cairn/'), range_end: btoa('cairn0') });
+        await expect.poll(() => problemsAt(server.url)).toContain('metadata_replaced node-1');
+      } finally {
+        await server.stop('SIGKILL');
+        await etcd.stop();
+      }
+    }));
+});

@@ -1,0 +1,66 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { cacheCheck, scrubCheck, serverCheck } from '../../../src/server/health/node-checks.js';
+import { withDirectory } from '../../support/local-store.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { projectRoot } from '../../support/project-root.js';
+import { seededRandom } from '../../support/random.js';
+import { serve } from '../../support/served.js';
+import { readProjectFile } from '../../support/source-tree.js';
+
+it('reports the death of a worker for a limited time', () => {
+  const clock = new ManualClock();
+  const diedAt = clock.monotonic();
+  const check = serverCheck({ serving: { status: 'serving' }, clock, lastWorkerDeathAt: () => diedAt });
+  expect(check.read(true)).toMatchObject([{ code: 'worker_died', state: 'degraded' }]);
+  clock.advance(limits.workerDeathReportedMilliseconds);
+  expect(check.read(true)).toEqual([]);
+});
+
+it('reports damage, and an overdue scrub of a disk as unknown', () => {
+  const clock = new ManualClock();
+  const state = { checkedSince: clock.now(), checkedPart: 1, damaged: 1, unreadable: 2 };
+  const codes = (isInBucket: boolean) => scrubCheck({ clock, isInBucket, state: () => state }).read(true);
+  const damage = [{ code: 'damaged_blobs' }, { code: 'unreadable_blobs' }];
+  expect(codes(false)).toMatchObject(damage);
+  clock.advance(2 * limits.scrubRoundMilliseconds + 1);
+  expect(codes(false)).toMatchObject([...damage, { code: 'scrub_overdue', state: 'unknown' }]);
+  expect(codes(true)).toMatchObject(damage);
+});
+
+it('names the error with which eviction fails', () => {
+  const check = cacheCheck({ obstacle: { isFull: false, error: new Error('the tree "docs" is damaged') } });
+  expect(check.read(true)).toMatchObject([{ code: 'eviction_fails', message: expect.stringContaining('"docs"') }]);
+});
+
+it('reports a small cache only once it refuses blobs, and stays ready', () =>
+  withDirectory(async (data) => {
+    const { server, url } = await serve(undefined, { data, cache: { bytesMax: 8 * 2 ** 20, keepSeconds: 3600 } });
+    try {
+      const text = async (path: string) => (await fetch(url + path)).text();
+      const random = seededRandom(1);
+      const store = async () => (await fetch(`${url}/blobs`, { method: 'POST', body: random.bytes(2 ** 20) })).status;
+      expect(await store()).toBe(201);
+      expect(JSON.parse(await text('/api/v1/health')).data).toMatchObject({ state: 'ok', parts: { cache: 'ok' } });
+      await expect.poll(store).toBe(507);
+      const { data: cluster } = JSON.parse(await text('/api/v1/cluster/status'));
+      expect(cluster).toMatchObject({ status: 'degraded', conditions: [{ code: 'cache_full' }] });
+      const metrics = await text('/metrics');
+      expect(metrics).toContain('cairn_health{part="cache"} 3\n');
+      expect(metrics).toMatch(/^cairn_health_condition\{.*code="cache_full".*\} 1$/m);
+      expect(await text('/healthz')).toContain('"serving"');
+    } finally {
+      await server.close();
+    }
+  }));
+
+it('documents every condition', () => {
+  const folder = 'src/server/health';
+  const sources = readdirSync(join(projectRoot, folder)).map((name) => readProjectFile(`${folder}/${name}`));
+  const codes = sources.flatMap((text) => [...text.matchAll(/\bcode: '(\w+)'/g)].map(([, code]) => code));
+  const page = readProjectFile('docs/HEALTH.md');
+  expect(codes.length).toBeGreaterThan(20);
+  expect(codes.filter((code) => code !== 'unavailable' && !page.includes(`\`${code}\``))).toEqual([]);
+});

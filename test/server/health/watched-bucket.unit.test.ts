@@ -1,0 +1,74 @@
+import { beforeEach, expect, it } from 'vitest';
+import { publicMessage } from '../../../src/api/error-map.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import type { ObjectStore } from '../../../src/objects/object-store.js';
+import { RefusedCall } from '../../../src/objects/s3/refusal.js';
+import { type WatchedBucket, watchBucket } from '../../../src/server/health/watched-bucket.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+const denied = new RefusedCall(
+  { status: 403, reason: 'AccessDenied', message: 'no', region: undefined },
+  'bucket b at http://10.0.0.1: PUT log/1: 403 AccessDenied',
+);
+
+let clock: ManualClock;
+let bucket: WatchedBucket;
+let stored: Set<string>;
+let putsCount: number;
+/** The largest object that the bucket takes, and whether it deletes. */
+let rules: { bytesMax: number; deletes: boolean };
+
+beforeEach(() => {
+  clock = new ManualClock();
+  stored = new Set();
+  putsCount = 0;
+  rules = { bytesMax: Number.POSITIVE_INFINITY, deletes: true };
+  const objects: Pick<ObjectStore, 'put' | 'get' | 'delete'> = {
+    async put(name, [bytes], { signal } = {}) {
+      putsCount++;
+      if (signal?.aborted) throw new CairnError('canceled', 'canceled');
+      if (bytes!.length > rules.bytesMax) throw denied;
+      stored.add(name);
+    },
+    get: async (name) => (stored.has(name) ? new Uint8Array(1) : undefined),
+    async delete(names) {
+      if (!rules.deletes) throw denied;
+      for (const name of names) stored.delete(name);
+    },
+  };
+  bucket = watchBucket(objects as ObjectStore, clock);
+});
+
+const codes = async (isAsked = false) => (await bucket.check.read(isAsked)).map(({ code }) => code);
+const put = (sizeBytes: number, signal?: AbortSignal) =>
+  bucket.objects.put('a', [new Uint8Array(sizeBytes)], { signal });
+
+it('reports refused writes until a probe of their size succeeds, and leaves no probe behind', async () => {
+  rules.bytesMax = 100;
+  await expect(put(5000)).rejects.toBe(denied);
+  expect(await bucket.check.read(false)).toMatchObject([{ code: 'bucket_writes_fail', refusesWrites: true }]);
+  expect(await codes()).toEqual(['bucket_writes_fail']);
+  rules.bytesMax = 10_000;
+  expect(await codes()).toEqual([]);
+  expect([...stored]).toEqual([]);
+});
+
+it('probes an idle bucket only for an operator', async () => {
+  rules.deletes = false;
+  expect(await codes(true)).toEqual([]);
+  clock.advance(limits.bucketProbeMilliseconds + 1);
+  expect(await codes()).toEqual([]);
+  expect(putsCount).toBe(0);
+  expect(await codes(true)).toEqual(['bucket_deletes_fail']);
+});
+
+it('does not blame the bucket for a canceled write', async () => {
+  await expect(put(1, AbortSignal.abort())).rejects.toMatchObject({ code: 'canceled' });
+  expect(await codes()).toEqual([]);
+  expect(putsCount).toBe(1);
+});
+
+it('names the bucket to a client, but not its address', () => {
+  expect(publicMessage(denied)).toBe("the server's bucket refused a request: 403 AccessDenied");
+});
