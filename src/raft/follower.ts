@@ -30,8 +30,14 @@ function accept(state: RaftState, to: number, index: number): void {
 
 /** The leader commits here no more than it knows this node to hold. */
 export function takeHeartbeat(state: RaftState, { from, commit, round }: Heartbeat): void {
-  // The assertion in `commitTo` fails only if this node's disk has lost entries that it had acknowledged.
-  state.log.commitTo(Math.max(state.log.commit, commit));
+  const { log } = state;
+  if (commit <= log.lastIndex) {
+    log.commitTo(Math.max(log.commit, commit));
+  } else {
+    // This node has lost entries that it had acknowledged: its disk is an old copy. The rejection makes the leader send them again.
+    const hint = { hintIndex: log.lastIndex, hintTerm: log.lastTerm };
+    state.sendWhenDurable({ type: 'append-response', to: from, rejected: true, index: commit, ...hint });
+  }
   state.send({ type: 'heartbeat-response', to: from, round, versionMax: state.options.versionMax });
 }
 

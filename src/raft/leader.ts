@@ -103,7 +103,8 @@ function appendRejected(
 ): void {
   // The logs can agree at most up to the last entry here whose term is not above `hintTerm`.
   const hint = hintTerm > 0 ? state.log.lastNotAbove(hintIndex, hintTerm) : hintIndex;
-  if (leader.progress.get(from)!.rejected(index, hint)) sendAppend(state, leader, from, true);
+  const progress = leader.progress.get(from)!;
+  if (progress.lost(index, hintIndex, hint) || progress.rejected(index, hint)) sendAppend(state, leader, from, true);
 }
 
 function appendAccepted(state: RaftState, leader: LeaderRole, from: NodeId, index: number): void {

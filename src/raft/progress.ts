@@ -103,6 +103,18 @@ export class Progress {
     return true;
   }
 
+  /**
+   * Takes a rejection of the entry at `index` by a member whose log matches at most up to `memberHint`. Returns whether that means that
+   * the member has lost entries which it had acknowledged. Then it is probed again, from `hint` down.
+   */
+  lost(index: number, memberHint: number, hint: number): boolean {
+    if (index < this.match || memberHint >= this.match) return false;
+    this.match = 0;
+    this.becomeProbe();
+    this.next = hint + 1;
+    return true;
+  }
+
   /** The member lacks the entry at `index`, and shares at most those up to `hint`. Returns false if the answer is outdated. */
   rejected(index: number, hint: number): boolean {
     if (this.state === 'snapshot') return false;

@@ -55,6 +55,26 @@ describe('heartbeats', () => {
   });
 });
 
+describe('a follower whose disk is an old copy', () => {
+  it.each([
+    { name: 'while nothing is proposed', later: [] },
+    { name: 'with the next entry', later: ['c'] },
+  ])('gets the entries again that it had acknowledged, $name', ({ later }) => {
+    const group = new RaftGroup(three);
+    group.elect(1);
+    const node = group.node(3);
+    const copy = { log: node.log, group: node.group, commands: [...node.commands] };
+    for (const command of ['a', 'b']) group.propose(1, command);
+    group.settle();
+    Object.assign(node, copy).restart();
+    for (const command of later) group.propose(1, command);
+    group.settle();
+    group.tickAll(2);
+    expect(node.commands).toEqual(['a', 'b', ...later]);
+    expect(leaders(group)).toEqual([1]);
+  });
+});
+
 describe('a transfer of leadership', () => {
   it('is over when the leader is no longer one: the next term takes proposals', () => {
     const group = new RaftGroup(three);
