@@ -1,20 +1,25 @@
-// cairn cluster replace, mend and accept-loss: what becomes of copies that are gone. What operators say of those that are gone for good
+// cairn cluster drain, forget, replace, mend and accept-loss: what becomes of the replicas of a node that goes. What operators say of those that are gone for good
 // is written into the metadata from here, so any server does that can reach it.
 
+import { sleep } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
+import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { parseChunkId } from '../chunk/chunk.js';
 import { FileClient } from '../client/files/file-client.js';
 import { Nodes, noNode } from '../cluster/nodes.js';
+import { settingsIn } from '../cluster/settings.js';
 import { untilCommitted } from '../meta/commit-retry.js';
 import { FollowedRows } from '../meta/followed-rows.js';
 import type { KvStore } from '../meta/kv.js';
 import { dataNodes } from '../replication/data-nodes.js';
+import { drainProgress } from '../replication/drain-progress.js';
 import { FollowedMap } from '../replication/followed-map.js';
 import { acceptLoss, type LostCopiesParts, lostGroups } from '../replication/lost-copies.js';
 import { loseStore } from '../replication/lost-store.js';
+import { possibleCopies } from '../replication/placement-aims.js';
 import type { CommandContext } from './command/command-context.js';
 import { blobsOf } from './command/digest-argument.js';
 import { count, formatBytes } from './command/format.js';
@@ -23,6 +28,7 @@ interface Copies {
   readonly kv: KvStore;
   readonly parts: LostCopiesParts;
   readonly nodes: Nodes;
+  readonly rows: FollowedRows;
 }
 
 async function withCopies({ client, clock }: CommandContext, work: (copies: Copies) => Promise<void>): Promise<void> {
@@ -31,7 +37,7 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
   const nodes = new Nodes({ kv, rows, clock, random: systemRandom });
   const map = new FollowedMap({ self: '', rows, nodes });
   try {
-    await work({ kv, parts: { kv, map, clock, random: systemRandom }, nodes });
+    await work({ kv, parts: { kv, map, clock, random: systemRandom }, nodes, rows });
   } finally {
     map.close();
     nodes.close();
@@ -39,15 +45,76 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
   }
 }
 
+/** Says how far the drain of a node is. With `wait` it returns when the node is empty, and fails when the drain cannot finish. */
+export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
+  const { clock, signal, note } = context;
+  await withCopies(context, async ({ parts: { map }, nodes, rows }) => {
+    for (let told: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
+      refuseWhenCanceled(signal);
+      const node = nodes.find(nodeId);
+      if (node === undefined) throw noNode(nodeId);
+      if (!rows.isCurrent) throw new CairnError('unavailable', 'the metadata cannot be reached: the drain continues');
+      if (node.state !== 'draining') throw new CairnError('conflict', `the drain of ${nodeId} was cancelled`);
+      const replicas = settingsIn(rows)?.replicas;
+      const { partitionsLeft, waitsBecause } =
+        replicas === undefined || map.placementRevision === 0
+          ? { partitionsLeft: 1, waitsBecause: 'this server shares its blobs with no other node' }
+          : drainProgress(node, { placement: map.placement, nodes: dataNodes(nodes.list(), clock.now()), replicas });
+      const fields = { nodeId, partitionsLeft, waitsBecause };
+      if (partitionsLeft === 0) return note(`${nodeId} is empty, and can be stopped`, fields);
+      if (waitsBecause !== undefined) {
+        const message = `the drain of ${nodeId} waits: ${waitsBecause}`;
+        if (wait) throw new CairnError('failed_precondition', message);
+        return note(message, fields);
+      }
+      const left = `${nodeId} has ${count(partitionsLeft, 'partition', 'partitions')} left to hand off`;
+      if (!wait) return note(`${left}: \`cairn cluster drain ${nodeId} on --wait\` returns when it is empty`, fields);
+      if (told !== partitionsLeft) note(left, fields);
+      told = partitionsLeft;
+    }
+  });
+}
+
+/** `failed_precondition` while the node is online, or has blobs that no other node has. */
+export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
+  await withCopies(context, async (copies) => {
+    const { parts, nodes } = copies;
+    refuseOnline(nodes, nodeId);
+    const isKnown = (name: string) => nodes.find(name) !== undefined;
+    const lostWithout = lostGroups(parts, (name) => name !== nodeId && isKnown(name));
+    if (parts.map.placementRevision > 0 && lostWithout.length > lostGroups(parts, isKnown).length) {
+      throw new CairnError(
+        'failed_precondition',
+        `${nodeId} may have the last replicas of some blobs: start it and drain it, or run \`cairn cluster replace ${nodeId}\` if it is lost`,
+      );
+    }
+    await (await context.client.cluster()).forget(nodeId);
+    warnOfFewerReplicas(context, copies, nodeId);
+  });
+}
+
+function refuseOnline(nodes: Nodes, nodeId: string): void {
+  const node = nodes.find(nodeId);
+  if (node === undefined) throw noNode(nodeId);
+  if (!node.isOnline) return;
+  throw new CairnError('failed_precondition', `${nodeId} is online: stop it first, or wait until it counts as offline`);
+}
+
+/** Warns if too few nodes are left to take over the replicas of the one that was removed. */
+function warnOfFewerReplicas({ clock, note }: CommandContext, { parts, nodes, rows }: Copies, removed: string): void {
+  const wanted = settingsIn(rows)?.replicas;
+  if (wanted === undefined || parts.map.placementRevision === 0) return;
+  const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
+  const replicas = possibleCopies({ nodes: others, copies: wanted });
+  if (replicas >= wanted) return;
+  note(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
+}
+
 /** May be repeated after a failure. `failed_precondition` while the node is there. */
 export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
-  await withCopies(context, async ({ kv, parts, nodes }) => {
-    const node = nodes.find(nodeId);
-    if (node === undefined) throw noNode(nodeId);
-    if (node.isOnline) {
-      const message = `${nodeId} is there: stop it first, or wait until it counts as offline`;
-      throw new CairnError('failed_precondition', message);
-    }
+  await withCopies(context, async (copies) => {
+    const { kv, parts, nodes } = copies;
+    refuseOnline(nodes, nodeId);
     const members = await context.client.members();
     await untilCommitted(parts, async () => {
       try {
@@ -63,6 +130,7 @@ export async function replaceNode(context: CommandContext, nodeId: string): Prom
     });
     await loseStore(kv, nodeId);
     await nodes.remove(nodeId);
+    warnOfFewerReplicas(context, copies, nodeId);
   });
 }
 

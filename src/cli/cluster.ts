@@ -3,7 +3,7 @@
 import { Argument, type Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
-import type { OrderedStatus, ServerNode } from '../client/cluster-client.js';
+import type { ServerNode } from '../client/cluster-client.js';
 import type { Member } from '../client/member-client.js';
 import { encodeSettings, settingsKey } from '../cluster/settings.js';
 import { textKey } from '../meta/keys.js';
@@ -37,22 +37,31 @@ export function addClusterCommand(program: Command): void {
         for (const node of await (await context.client.cluster()).nodes({}, context.signal)) showNode(context, node);
       }),
   );
-  const order = (name: string, status: OrderedStatus, description: string) =>
-    add(name, description)
-      .argument('<node>', 'its --node-id')
-      .addArgument(new Argument('<state>', 'off takes back all orders').choices(['on', 'off']))
-      .action((node: string, state: 'on' | 'off', _: object, command: Command) =>
-        runCommand(command, async (context) => {
-          const cluster = await context.client.cluster();
-          showNode(context, await cluster.order(node, state === 'on' ? status : 'online'));
-        }),
-      );
-  order('maintenance', 'maintenance', 'have a node take nothing new, or take it again');
-  order('drain', 'draining', 'have a node give its blobs to others, before it goes');
-  add('forget', 'forget a node that is gone for good')
+  add('maintenance', 'have a node take nothing new, or take it again')
+    .argument('<node>', 'its --node-id')
+    .addArgument(new Argument('<state>', 'off ends maintenance, and a drain').choices(['on', 'off']))
+    .action((node: string, state: 'on' | 'off', _: object, command: Command) =>
+      runCommand(command, async (context) => {
+        const cluster = await context.client.cluster();
+        showNode(context, await cluster.order(node, state === 'on' ? 'maintenance' : 'online'));
+      }),
+    );
+  add('drain', 'move the blobs of a node to others, as far as no blob has fewer replicas then')
+    .argument('<node>', 'its --node-id')
+    .addArgument(new Argument('<state>', 'off cancels the drain, and maintenance').choices(['on', 'off']))
+    .option('--wait', 'wait until the node is empty; fail if the drain cannot finish')
+    .action((node: string, state: 'on' | 'off', { wait = false }: { wait?: boolean }, command: Command) =>
+      runCommand(command, async (context) => {
+        if (wait && state === 'off') throw new CairnError('invalid_argument', '--wait is for a drain that is on');
+        const cluster = await context.client.cluster();
+        showNode(context, await cluster.order(node, state === 'on' ? 'draining' : 'online'));
+        if (state === 'on') await (await copies()).reportDrain(context, node, wait);
+      }),
+    );
+  add('forget', 'remove a stopped node from the cluster; it joins again if it is started')
     .argument('<node>', 'its --node-id')
     .action((node: string, _: object, command: Command) =>
-      runCommand(command, async ({ client }) => (await client.cluster()).forget(node)),
+      runCommand(command, async (context) => (await copies()).forgetNode(context, node)),
     );
   add('replace', 'say that a node has lost its disk, or is gone for good: others take its place, and it can start anew')
     .argument('<node>', 'its --node-id')
@@ -68,6 +77,25 @@ export function addClusterCommand(program: Command): void {
     .argument('<digest...>', digestHelp)
     .action((digests: string[], _: object, command: Command) =>
       runCommand(command, async (context) => (await copies()).mendBlobs(context, digests)),
+    );
+  add(
+    'locate',
+    'print "digest<tab>node<tab>role<tab>present, missing or unreachable" for every node that should have a blob',
+  )
+    .argument('<digest...>', digestHelp)
+    .action((digests: string[], _: object, command: Command) =>
+      runCommand(command, async (context) => (await import('./cluster-locate.js')).locateBlobs(context, digests)),
+    );
+  add('rebalance', 'show how far blobs are with moving to an even distribution; start also sets the rate')
+    .addArgument(
+      new Argument('[action]', 'blobs move without a start, too').choices(['status', 'start']).default('status'),
+    )
+    .option(
+      '--rate <size>',
+      'with start: bytes a second that all nodes together may move, such as 50MiB; repairs are not limited',
+    )
+    .action((action: 'status' | 'start', { rate }: { rate?: string }, command: Command) =>
+      runCommand(command, async (context) => (await import('./cluster-rebalance.js')).rebalance(context, action, rate)),
     );
   add('replicas', 'say how many nodes are to keep each blob')
     .argument('<count>', 'as far as there are so many nodes')
@@ -126,7 +154,7 @@ function show({ output, json }: CommandContext, members: readonly Member[]): voi
   }
 }
 
-async function recover({ output, json }: CommandContext, data: string, yes: boolean): Promise<void> {
+async function recover({ output, json, note }: CommandContext, data: string, yes: boolean): Promise<void> {
   if (!yes) {
     throw new CairnError(
       'failed_precondition',
@@ -141,5 +169,10 @@ async function recover({ output, json }: CommandContext, data: string, yes: bool
     json
       ? JSON.stringify({ node: self.name, lost: names, index })
       : `${self.name} is a group of its own now, with ${index} entries; no longer of it: ${names.join(', ') || 'nobody'}`,
+  );
+  if (json) return;
+  note(
+    `start ${self.name}, and run \`cairn cluster accept-loss\`: it says whether blobs were lost with the other nodes, and with --yes ` +
+      'their partitions take writes again. Then add nodes with --join: until then each blob has one replica',
   );
 }

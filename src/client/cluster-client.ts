@@ -1,6 +1,7 @@
 // The nodes of the cluster behind a server, over ClusterService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
+import type { BlobHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import type { Condition, HealthReport } from '../base/health.js';
 import { limits } from '../base/limits.js';
@@ -11,9 +12,12 @@ import {
   type Node,
   NodeRole,
   NodeStatus,
+  type Replica,
+  ReplicaRole,
 } from '../gen/cairn/v1/cluster_service_pb.js';
 import { Health, HealthCheckResponse_ServingStatus as ServingStatus } from '../gen/grpc/health/v1/health_pb.js';
 import { toCairnError } from './error-codes.js';
+import { inRunsOf } from './wire.js';
 
 /** What a node tells with each heartbeat. */
 export interface ServerNodeStats {
@@ -56,6 +60,13 @@ export interface ServerClusterInfo {
   readonly groupsBehind: number;
   /** Absent from servers before 0.3.0. */
   readonly health?: HealthReport;
+}
+
+/** A node that should have a blob. */
+export interface ServerReplica {
+  readonly nodeId: string;
+  readonly role: 'current' | 'stale' | 'joining' | 'leaving';
+  readonly copy: 'present' | 'missing' | 'unreachable';
 }
 
 /** What an operator can order for a node. */
@@ -127,6 +138,16 @@ export class ClusterClient {
     return found;
   }
 
+  /** For each hash, in order, the nodes that should have the blob. */
+  async locate(hashes: readonly BlobHash[], signal?: AbortSignal): Promise<ServerReplica[][]> {
+    const found: ServerReplica[][] = [];
+    for (const run of inRunsOf(hashes, limits.batchItemsCountMax)) {
+      const { blobs } = await called(this.#service.locateReplicas({ hashes: [...run] }, signal && { signal }));
+      found.push(...blobs.map(({ replicas }) => replicas.map(decodeReplica)));
+    }
+    return found;
+  }
+
   /** `online` takes back all other orders. Throws `not_found` if there is no such node. */
   async order(nodeId: string, status: OrderedStatus): Promise<ServerNode> {
     const ordered = NodeStatus[status.toUpperCase() as Uppercase<OrderedStatus>];
@@ -167,6 +188,20 @@ const statuses: Readonly<Record<NodeStatus, ServerNode['status']>> = {
   [NodeStatus.MAINTENANCE]: 'maintenance',
   [NodeStatus.DRAINING]: 'draining',
 };
+
+const replicaRoles: Readonly<Record<ReplicaRole, ServerReplica['role']>> = {
+  // Of a kind that this client does not know.
+  [ReplicaRole.UNSPECIFIED]: 'stale',
+  [ReplicaRole.CURRENT]: 'current',
+  [ReplicaRole.STALE]: 'stale',
+  [ReplicaRole.JOINING]: 'joining',
+  [ReplicaRole.LEAVING]: 'leaving',
+};
+
+function decodeReplica({ nodeId, role, present }: Replica): ServerReplica {
+  const copy = present === undefined ? 'unreachable' : present ? 'present' : 'missing';
+  return { nodeId, role: replicaRoles[role] ?? 'stale', copy };
+}
 
 function decodeNode(node: Node): ServerNode {
   const { nodeId, address, zone, online, stats } = node;

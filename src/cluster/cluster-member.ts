@@ -37,6 +37,7 @@ export class ClusterMember implements StewardCalls {
   #closing: Promise<void> | undefined;
   #hasJoined = false;
   #trouble: { readonly error: unknown; readonly since: number } | undefined;
+  #onJoined = () => {};
   /** The last turn that this node gave up because it heard from nobody, and when; undefined once it has heard from somebody again. */
   #stoodBack: { readonly turn: number; readonly at: number } | undefined;
   /** What this node has heard as the steward of `turn`. */
@@ -67,6 +68,12 @@ export class ClusterMember implements StewardCalls {
 
   /** For transactions of the steward: see `Stewardship.compare`. */
   compare: Stewardship['compare'] = () => this.#stewardship.compare();
+
+  /** Calls back once this process is registered under its name, which it is not while another one is alive with that name. */
+  whenJoined(callback: () => void): void {
+    if (this.#hasJoined) callback();
+    else this.#onJoined = callback;
+  }
 
   /** Joins the cluster, and stays in it until `close`. Resolves after the first attempt; further ones follow by themselves. */
   start(self: OwnDescription): Promise<void> {
@@ -215,6 +222,7 @@ export class ClusterMember implements StewardCalls {
     if (registered?.url !== self.url || !this.#hasJoined) {
       await this.register({ ...self, nodeId, capacityBytes: stats.capacityBytes });
     }
+    if (!this.#hasJoined && !this.#stopping.signal.aborted) this.#onJoined();
     this.#hasJoined = true;
     if (!this.#standsBack()) await this.#stewardship.look();
     const pause = await this.tellSteward(nodeId, stats);

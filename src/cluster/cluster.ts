@@ -67,6 +67,13 @@ export interface RebalanceInfo {
   readonly estimatedCompletion: number | undefined;
 }
 
+export interface LocatedReplica {
+  readonly nodeId: string;
+  readonly role: 'current' | 'stale' | 'joining' | 'leaving';
+  /** Undefined if the node did not respond. */
+  readonly isPresent: boolean | undefined;
+}
+
 export interface Cluster {
   info(): Promise<ClusterInfo>;
   /** A node in maintenance takes no new blobs until that ends, also after a restart. `not_found` for an unknown node. */
@@ -80,7 +87,7 @@ export interface Cluster {
   /** `maxBytesPerSecond` bounds what is moved. */
   rebalance(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo>;
   rebalanceInfo(): RebalanceInfo;
-  /** How many nodes keep each blob. */
+  /** How many online nodes are known to have each blob, at least. */
   copyCount(): number;
   /** Names of the nodes that keep a blob. */
   keepersOf(blob: BlobHash): readonly string[];

@@ -3,6 +3,8 @@
 
 import { CairnError } from '../base/errors.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
+import { textKey } from '../meta/keys.js';
+import type { Txn } from '../meta/kv.js';
 import { type NodeRole, type NodeState, nodeRoles } from './cluster.js';
 
 /** What a node says of itself. */
@@ -33,6 +35,12 @@ export interface ClusterNode extends NodeDescription, Pick<NodeRow, 'isOnline' |
 
 export const nodesPrefix = 'cluster/nodes/';
 export const maintenancePrefix = 'cluster/maintenance/';
+
+/** Removes a node from the list of nodes. */
+export function forgetNodeTxn(nodeId: string): Txn {
+  const keys = [nodesPrefix, maintenancePrefix].map((prefix) => textKey(prefix + nodeId));
+  return { success: keys.map((start) => ({ kind: 'delete', range: { start } })) };
+}
 
 export function encodeNodeRow({ nodeId: _, isOnline, isDraining, capacityBytes, ...row }: NodeRow): Uint8Array {
   return encodeJsonRow({ version: 1, ...row, capacity: capacityBytes, online: isOnline, draining: isDraining });

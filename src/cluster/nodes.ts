@@ -14,6 +14,7 @@ import {
   type ClusterNode,
   decodeNodeRow,
   encodeNodeRow,
+  forgetNodeTxn,
   maintenancePrefix,
   type NodeDescription,
   type NodeRow,
@@ -85,8 +86,7 @@ export class Nodes {
   /** Forgets a node. `not_found` when there is none of that name. */
   async remove(nodeId: string): Promise<void> {
     this.#found(nodeId);
-    const deleted = (key: string): Operation => ({ kind: 'delete', range: { start: textKey(key) } });
-    await this.#parts.kv.txn({ success: [deleted(nodesPrefix + nodeId), deleted(maintenancePrefix + nodeId)] });
+    await this.#parts.kv.txn(forgetNodeTxn(nodeId));
     await this.#until(() => this.find(nodeId) === undefined);
   }
 

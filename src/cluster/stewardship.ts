@@ -9,6 +9,7 @@ import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey, unchanged } from '../meta/keys.js';
 import type { Compare, KvStore } from '../meta/kv.js';
+import { nodesPrefix } from './node-rows.js';
 
 export interface StewardshipParts {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -81,7 +82,8 @@ export class Stewardship {
     if (this.#seen?.revision !== revision) this.#seen = { revision, at: now };
     const last = row && decodeSteward(row.value);
     // A steward of this name is this node before its restart.
-    const isVacant = isAlone || last === undefined || last.nodeId === '' || last.nodeId === nodeId;
+    const isRegistered = last !== undefined && rows.get(nodesPrefix + last.nodeId) !== undefined;
+    const isVacant = isAlone || !isRegistered || last.nodeId === nodeId;
     if (!isVacant && now - this.#seen.at < limits.stewardSilenceMillisecondsMax) return;
     const turn = (last?.turn ?? 0) + 1;
     const value = encodeSteward({ nodeId, turn });

@@ -17,12 +17,16 @@ export interface ClusterMap {
   isUp(nodeId: string): boolean;
   /** Whether the node takes new blobs, as it does unless it is down or in maintenance. */
   takesWrites(nodeId: string): boolean;
+  /** Why the node takes no writes; undefined if it does. A node that was replaced or forgotten is `gone`. */
+  absenceOf(nodeId: string): 'in maintenance' | 'offline' | 'gone' | undefined;
   /** Whether the node may lack blobs of the group, or have some that were deleted. */
   isBehind(nodeId: string, group: number): boolean;
   /** Whether the node has reported how its move of the group went, and waits for the placement to change. */
   hasReported(nodeId: string, group: number): boolean;
   /** Nodes that may have blobs from before they joined, which the others have yet to get. */
   readonly withOldBlobs: readonly string[];
+  /** False while a node of release 0.2.0 is registered, which deletes blobs without tombstones. */
+  readonly recordsDeletions: boolean;
   /** 0 for this node, 1 for others in its zone, 2 for all others. */
   distance(nodeId: string): number;
   /** Calls back after every change. Returns a function that stops that. */

@@ -19,7 +19,7 @@ export interface CopyBlobsParts {
   /** The bytes of small blobs that a node has, in order; undefined for those that it lacks. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
   /** Resolves when so many bytes more may be moved. */
-  pace(bytes: number): Promise<void>;
+  pace(bytes: number, signal: AbortSignal | undefined): Promise<void>;
   /** What all moves of this node share, so that there may be many of them. */
   readonly places: Places;
 }
@@ -60,7 +60,11 @@ export async function copyBlobs(
     }
   };
   const isPart = (hash: BlobHash) => (kept.has(hashKey(hash)) ? undefined : true);
-  const copying = batchesOf(parts, blobs, isPart).map((batch) => parts.places.run(() => copy(batch)));
+  const copying = batchesOf(parts, blobs, isPart).map(async (batch) => {
+    // Before it takes a place, so that a throttled move does not keep one from a repair.
+    await unlessCanceled(parts.pace(batch.bytes, signal), signal);
+    return parts.places.run(() => copy(batch));
+  });
   return (await allDone<Digest[][]>(copying)).flat();
 }
 
@@ -98,8 +102,7 @@ function holdersOf({ map, nodes }: CopyBlobsParts, { holders }: HeldBlob): strin
 }
 
 async function copyBatch(parts: CopyBlobsParts, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
-  const { blobs, part, bytes } = batch;
-  await unlessCanceled(parts.pace(bytes), signal);
+  const { blobs, part } = batch;
   const copied = blobs.length > 1 ? await copyTogether(parts, batch, signal) : [];
   for (const blob of blobs) {
     if (copied.includes(blob.digest)) continue;

@@ -7,6 +7,9 @@ import type { DataNode } from './placement-aims.js';
 /** A node that says this has blobs from before it was decided where they lie, and takes new ones until then. */
 export const holdsBlobs = 'holds-blobs';
 
+/** A node that says this writes a tombstone for each deletion that it coordinates. */
+export const writesTombstones = 'writes-tombstones';
+
 /** All nodes, as candidates for copies. Masters keep blobs only where no other node does. `now` is in milliseconds of Unix time. */
 export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[] {
   const isMeant = ({ roles }: ClusterNode) => roles.includes('datanode');
@@ -15,13 +18,13 @@ export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[
     nodeId: node.nodeId,
     zone: node.zone,
     weight: Math.max(1, node.capacityBytes),
-    use: someAreMeant && !isMeant(node) ? 'draining' : useOf(node, now),
+    use: someAreMeant && !isMeant(node) ? 'excluded' : useOf(node, now),
   }));
 }
 
 function useOf({ state, isOnline, since }: ClusterNode, now: number): DataNode['use'] {
-  if (state === 'draining') return 'draining';
   if (state === 'maintenance') return 'kept';
-  if (isOnline) return 'open';
-  return now - since < limits.nodeAwayMillisecondsMax ? 'kept' : 'lost';
+  if (!isOnline && now - since >= limits.nodeAwayMillisecondsMax) return 'lost';
+  if (state === 'draining') return 'draining';
+  return isOnline ? 'open' : 'kept';
 }

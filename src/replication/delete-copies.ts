@@ -1,4 +1,5 @@
-// Deletes blobs on all nodes that have them. Who misses that is noted as behind before the answer.
+// Deletes blobs on all nodes that have them. The tombstones are written first; a node that misses the deletion is marked as stale before
+// the response.
 
 import type { DeleteOptions } from '../base/blob-store.js';
 import type { BlobHash } from '../base/digest.js';
@@ -22,14 +23,16 @@ async function deleteOnAll(
   hashes: readonly BlobHash[],
   options: DeleteOptions,
 ): Promise<boolean[]> {
-  const { map, behind } = parts;
+  const { map, behind, tombstones } = parts;
   refuseWhenCutOff(map);
-  const { placement } = map;
   // Parts that come back are collected once more.
   const withOldBlobs = options.partsOnly ? [] : map.withOldBlobs;
-  const quorum = { placement, withOldBlobs };
   const isUp = (nodeId: string) => map.isUp(nodeId);
-  for (const hash of hashes) if (!canDelete(quorum, hash, isUp)) throw refusalToDelete(quorum, hash, isUp);
+  const known = { placement: map.placement, withOldBlobs };
+  for (const hash of hashes) if (!canDelete(known, hash, isUp)) throw refusalToDelete(known, hash, isUp);
+  await tombstones.record(hashes, options.partsOnly ? 'collected' : 'deleted');
+  const { placement } = map;
+  const quorum = { placement, withOldBlobs };
   const holdersIn = (index: number) => {
     const { replicas, joining, leaving } = placement.groups[index]!;
     return [...new Set([...replicas, ...joining, ...leaving, ...withOldBlobs])];

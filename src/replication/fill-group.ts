@@ -1,8 +1,8 @@
-// Makes this node's copy of a group like those of the others: it fetches what it lacks, and deletes what was deleted while it was away.
+// Backfills this node's copy of a partition: it fetches what it lacks, and drops what was deleted while it was away (`gone-blobs.ts`).
 // A blob that others keep for its own sake, and this node only as a part, it keeps like them from now on.
 //
-// What the others lack was deleted while this node was away. Only blobs from before it was decided where they lie may be nowhere else:
-// a node that joins with some sends them to the others.
+// A blob that too few replicas have and that was not deleted is replicated again: the replicas that lack it are marked as stale, and
+// fetch it. They cannot fetch from a node that is still joining, so that node sends them what only it has.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
@@ -15,10 +15,11 @@ import type { BehindRows } from './behind-rows.js';
 import type { ClusterMap } from './cluster-map.js';
 import { compareGroup, type HeldBlob } from './compare-group.js';
 import { type CopyBlobsParts, copyBlobs } from './copy-blobs.js';
-import { findGone, type GoneBlobsParts } from './gone-blobs.js';
+import { findGone, type GoneBlobs, type GoneBlobsParts } from './gone-blobs.js';
 import type { GroupNotes } from './group-notes.js';
 import type { OwnStore, Recording } from './own-store.js';
 import { majority } from './placement.js';
+import { findCurrent } from './replica-survey.js';
 import { type SendBlobsParts, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
@@ -36,7 +37,7 @@ export interface MoveParts extends CopyBlobsParts, SendBlobsParts, GoneBlobsPart
   readonly map: ClusterMap;
   readonly nodes: CopyBlobsParts['nodes'];
   readonly own: OwnStore;
-  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'isNoted'>;
+  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'isNoted' | 'note'>;
   readonly notes: Pick<GroupNotes, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -59,14 +60,18 @@ export async function* fillGroup(
   // Also a node that joins must hear of what it misses from now on.
   const isPartial = isJoining || map.isBehind(self, group);
   const sources = findSources(map, group);
+  const witnesses = findWitnesses(map, group, sources);
   const fillName = uniqueName(random);
   if (isPartial) await behind.fillBegins({ nodeId: self, group }, fillName);
   const recording = own.record(group);
   try {
     // Whoever has not heard yet that this node joins sends it nothing, and does not note that it has missed something.
     if (isJoining) await unlessCanceled(parts.writesSettled([]), signal);
-    yield* fetchAndDelete(parts, group, { sources, recording, isPartial, isJoining }, signal);
+    if (witnesses !== undefined && (await findCurrent(parts, group, witnesses)).length === 0)
+      throw tooFewSources(group);
+    const awaited = yield* fetchAndDelete(parts, group, { sources, recording, isPartial, isJoining }, signal);
     await parts.notes.fill(group, sources, signal);
+    if (awaited !== undefined) throw awaited;
   } finally {
     recording.stop();
   }
@@ -76,16 +81,33 @@ export async function* fillGroup(
   return isAnyNew ? undefined : behind.fillEnds({ nodeId: self, group }, fillName, isJoining);
 }
 
-/** The other nodes that can be asked what the group has. Fails when they may not know all of it between them. */
+/** The other nodes that can be asked what the partition has. */
 function findSources(map: ClusterMap, group: number): readonly string[] {
   const { replicas, leaving } = map.placement.groups[group]!;
-  const sources = [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
-  const unread = replicas.filter((nodeId) => !sources.includes(nodeId));
-  // A node that has the group alone need not ask anybody.
-  if (unread.length >= majority({ replicas }) && unread.some((nodeId) => nodeId !== map.self)) {
-    throw new CairnError('unavailable', `too few nodes of group ${group} are up to know what it has`);
-  }
-  return sources;
+  return [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
+}
+
+/** Whether every write quorum includes this node or one of the sources. */
+function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): boolean {
+  const { replicas } = map.placement.groups[group]!;
+  return replicas.filter((nodeId) => nodeId !== map.self && !sources.includes(nodeId)).length < majority({ replicas });
+}
+
+/**
+ * Without a quorum, one current replica is enough, since it has every acknowledged write. Returns the candidates, or undefined if there
+ * is a quorum. `unavailable` if there is neither.
+ */
+function findWitnesses(map: ClusterMap, group: number, sources: readonly string[]): readonly string[] | undefined {
+  if (hasQuorum(map, group, sources)) return undefined;
+  const { replicas } = map.placement.groups[group]!;
+  const isRead = (nodeId: string) => nodeId === map.self || sources.includes(nodeId);
+  const witnesses = replicas.filter((nodeId) => isRead(nodeId) && !map.isBehind(nodeId, group));
+  if (witnesses.length === 0) throw tooFewSources(group);
+  return witnesses;
+}
+
+function tooFewSources(group: number): CairnError {
+  return new CairnError('unavailable', `too few replicas of partition ${group} are online to know what it has`);
 }
 
 interface Fill {
@@ -96,12 +118,13 @@ interface Fill {
   readonly isJoining: boolean;
 }
 
+/** Returns the reason if it had to leave blobs undecided. */
 async function* fetchAndDelete(
   parts: MoveParts,
   group: number,
   { sources, recording, isPartial, isJoining }: Fill,
   signal: AbortSignal | undefined,
-): AsyncGenerator<MoveProgress> {
+): AsyncGenerator<MoveProgress, CairnError | undefined> {
   const { map, own } = parts;
   const { self, placement } = map;
   const stores = new Map<string, Pick<BlobStore, 'list'>>([[self, own]]);
@@ -109,15 +132,19 @@ async function* fetchAndDelete(
     stores.set(nodeId, { list: (options) => parts.nodes.ask(nodeId, (store) => store.list(options)) });
   }
   let progress = nothingMoved;
+  let awaited: CairnError | undefined;
   for await (const window of compareGroup(placement, group, stores)) {
     refuseWhenCanceled(signal);
-    const lacked = await unlessCanceled(findGone(parts, group, window, [...stores.keys()]), signal);
-    const isGone = ({ digest }: HeldBlob) => lacked.has(hashKey(digest.hash));
+    const found = await unlessCanceled(findGone(parts, group, window, [...stores.keys()]), signal);
+    const isGone = ({ digest }: HeldBlob) => found.gone.has(hashKey(digest.hash));
+    const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
+    awaited ??= [...found.undecided.values()][0];
     const here = window.filter(({ holders }) => holders.includes(self));
     const kept = await findKept(parts, window, sources);
     const copied = await copyBlobs(
-      parts,
-      window.filter((blob) => !here.includes(blob) && !isGone(blob)),
+      // What a replica lacks is a repair, which no rate limits.
+      isJoining ? parts : { ...parts, pace: async () => {} },
+      window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
       { recording, kept },
       signal,
     );
@@ -127,9 +154,12 @@ async function* fetchAndDelete(
       staying.filter(({ digest }) => kept.has(hashKey(digest.hash))),
     );
     const gone = here.filter(isGone).map(({ digest }) => digest.hash);
-    const areSent = isJoining && parts.hasOldBlobs();
-    if (areSent) await sendBlobs(parts, [...gone, ...(await findKeptHere(parts, staying, kept))], signal);
-    const deleted = isPartial && !areSent && gone.length > 0 ? await own.drop(gone, recording) : 0;
+    // A deletion in the cluster says nothing about the blobs that a newcomer has brought.
+    const areBrought = isJoining && parts.hasOldBlobs();
+    if (areBrought) await sendBlobs(parts, [...gone, ...(await findKeptHere(parts, staying, kept))], signal);
+    await replicateAgain(parts, group, { window, found, isJoining, sources }, signal);
+    const mayDrop = !areBrought && (isPartial || map.recordsDeletions);
+    const deleted = mayDrop && gone.length > 0 ? await own.drop(gone, recording) : 0;
     progress = {
       examined: progress.examined + window.length,
       copied: progress.copied + copied.length,
@@ -137,6 +167,38 @@ async function* fetchAndDelete(
       deleted: progress.deleted + deleted,
     };
     yield progress;
+  }
+  return awaited;
+}
+
+interface Compared extends Pick<Fill, 'isJoining' | 'sources'> {
+  readonly window: readonly HeldBlob[];
+  readonly found: GoneBlobs;
+}
+
+/** Has the other replicas get the blobs that too few of them have. */
+async function replicateAgain(
+  parts: MoveParts,
+  group: number,
+  { window, found: { underReplicated }, isJoining, sources }: Compared,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { map, behind } = parts;
+  const sent: BlobHash[] = [];
+  const lackers = new Set<string>();
+  for (const { digest, holders } of underReplicated.size === 0 ? [] : window) {
+    const lacking = underReplicated.get(hashKey(digest.hash));
+    if (lacking === undefined) continue;
+    if (isJoining && holders.every((nodeId) => nodeId === map.self)) sent.push(digest.hash);
+    else for (const nodeId of lacking) if (nodeId !== map.self) lackers.add(nodeId);
+  }
+  // Where too few replicas are left to do without a current one, it stays current, and this node has the blob.
+  if (hasQuorum(map, group, sources)) {
+    await behind.note(() => [...lackers].map((nodeId) => ({ nodeId, group })));
+  }
+  const { replicas } = map.placement.groups[group]!;
+  if (replicas.filter((nodeId) => sources.includes(nodeId)).length >= majority({ replicas })) {
+    await sendBlobs(parts, sent, signal);
   }
 }
 

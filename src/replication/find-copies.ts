@@ -3,7 +3,7 @@
 
 import type { BlobStat, BlobStore, StatOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
-import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../base/digest.js';
+import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { type Answers, askAbout } from './ask-about.js';
 import type { BehindRows } from './behind-rows.js';
@@ -21,6 +21,7 @@ import {
 import { isSilence } from './node-stores.js';
 import { noteMissed, type Written } from './note-missed.js';
 import { copiesNeeded, groupOf, type PlacementGroup } from './placement.js';
+import { findDeleted, isStaleCopy, type StaleCopiesParts } from './stale-copies.js';
 
 export interface FindCopiesParts extends GroupNodesParts {
   readonly behind: Pick<BehindRows, 'note'>;
@@ -29,7 +30,7 @@ export interface FindCopiesParts extends GroupNodesParts {
 
 /** For readers. `unavailable` when nodes that may have one of the blobs do not answer. */
 export async function findAnywhere(
-  parts: FindCopiesParts,
+  parts: FindCopiesParts & StaleCopiesParts,
   hashes: readonly BlobHash[],
 ): Promise<(BlobStat | undefined)[]> {
   const { placement, self } = parts.map;
@@ -50,6 +51,7 @@ export async function findAnywhere(
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
   /** Indexes of the blobs that are not found yet, with the nodes that were asked and have not answered. */
   const left = new Map<number, readonly string[]>(hashes.map((_, index) => [index, []]));
+  const onStaleNodes: BlobHash[] = [];
   for (const round of ['nearest', 'others', 'away'] as const) {
     const mayBeHidden = (index: number, silent: Iterable<string>) => {
       const notAsked = round === 'away' ? [] : awayOf(index);
@@ -68,15 +70,21 @@ export async function findAnywhere(
         return isOpen ? 'open' : 'enough';
       },
     );
-    for (const [at, { given, silent }] of answers.entries()) {
+    for (const [at, answer] of answers.entries()) {
+      const { given, silent } = answer;
       const index = asked[at]!;
+      const hash = hashes[index]!;
+      const isTrusted = (nodeId: string, i: number) => given[i] !== undefined && !isStaleCopy(parts, { hash, nodeId });
       stats[index] = given.find((stat) => stat !== undefined);
       if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...silent]);
       else left.delete(index);
+      if (stats[index] !== undefined && !answer.givers.some(isTrusted)) onStaleNodes.push(hash);
     }
   }
   for (const [index, silent] of left) refuseToGuess(map, hashes[index]!, silent);
-  return stats;
+  if (onStaleNodes.length === 0) return stats;
+  const deleted = await findDeleted(parts, onStaleNodes);
+  return stats.map((stat, index) => (deleted.has(hashKey(hashes[index]!)) ? undefined : stat));
 }
 
 /**

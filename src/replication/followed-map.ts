@@ -3,8 +3,9 @@
 import type { NodeState } from '../cluster/cluster.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { behindPrefix, missedOfKey } from './behind-rows.js';
+import { sweepsParts } from './client-nodes.js';
 import type { ClusterMap } from './cluster-map.js';
-import { holdsBlobs } from './data-nodes.js';
+import { holdsBlobs, writesTombstones } from './data-nodes.js';
 import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';
 import { decodePlacement, type Placement, placementKey } from './placement.js';
 
@@ -79,6 +80,12 @@ export class FollowedMap implements ClusterMap {
     return this.isUp(nodeId) && this.#parts.nodes.find(nodeId)?.state !== 'maintenance';
   }
 
+  absenceOf(nodeId: string): ReturnType<ClusterMap['absenceOf']> {
+    if (this.takesWrites(nodeId)) return undefined;
+    if (this.isUp(nodeId)) return 'in maintenance';
+    return this.#parts.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
+  }
+
   isBehind(nodeId: string, group: number): boolean {
     this.#read();
     return this.#behind.get(nodeId)?.has(group) === true;
@@ -92,6 +99,12 @@ export class FollowedMap implements ClusterMap {
   get withOldBlobs(): readonly string[] {
     const nodes = this.#parts.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return nodes.map(({ nodeId }) => nodeId);
+  }
+
+  get recordsDeletions(): boolean {
+    return this.#parts.nodes
+      .list()
+      .every(({ capabilities }) => !capabilities.includes(sweepsParts) || capabilities.includes(writesTombstones));
   }
 
   distance(nodeId: string): number {

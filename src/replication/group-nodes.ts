@@ -37,6 +37,13 @@ export function readersOf({ map, nodes }: ChooseNodesParts, index: number): stri
   return [...replicas, ...leaving, ...joining].sort((a, b) => cost(a) - cost(b));
 }
 
+/** The fewest online, current replicas that any partition has. */
+export function currentCopiesMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isBehind'>): number {
+  const countIn = ({ replicas }: PlacementGroup, index: number) =>
+    replicas.filter((nodeId) => map.isUp(nodeId) && !map.isBehind(nodeId, index)).length;
+  return map.placement.groups.reduce((least, group, index) => Math.min(least, countIn(group, index)), Infinity);
+}
+
 export type HidingPlaces = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
 
 /**
@@ -86,7 +93,7 @@ export function writersOf({ map, nodes }: ChooseNodesParts, group: PlacementGrou
   refuseWhenCutOff(map);
   const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
   const replicasAmong = (some: readonly string[]) => some.filter((nodeId) => group.replicas.includes(nodeId)).length;
-  if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), group, needed);
+  if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), group, { needed, map });
   const awake = able.filter((nodeId) => !nodes.isResting(nodeId));
   return replicasAmong(awake) < needed ? able : awake;
 }

@@ -30,7 +30,7 @@ export async function* leaveGroup(parts: MoveParts, group: number, signal?: Abor
     refuseWhenCanceled(signal);
     const hashes = window.map(({ digest }) => digest.hash);
     // What this node keeps for its own sake is not safe as a part of something.
-    const kept = hasMissedDeletions ? [] : await own.stat(hashes, { kept: true });
+    const kept = await own.stat(hashes, { kept: true });
     const answers = await Promise.all(
       others.map(async (nodeId) => ({
         nodeId,
@@ -45,8 +45,10 @@ export async function* leaveGroup(parts: MoveParts, group: number, signal?: Abor
         .map(({ nodeId }) => nodeId),
     }));
     const few = held.filter(({ holders }) => holders.length < majority({ replicas }));
-    const gone = hasMissedDeletions ? await unlessCanceled(findGone(parts, group, few, others), signal) : new Set();
-    const sent = few.map(({ digest }) => digest).filter(({ hash }) => !gone.has(hashKey(hash)));
+    const found = hasMissedDeletions ? await unlessCanceled(findGone(parts, group, few, others), signal) : undefined;
+    const [awaited] = found?.undecided.values() ?? [];
+    if (awaited !== undefined) throw awaited;
+    const sent = few.map(({ digest }) => digest).filter(({ hash }) => !found?.gone.has(hashKey(hash)));
     await sendBlobs(
       parts,
       sent.map(({ hash }) => hash),

@@ -1,10 +1,11 @@
-// What happens when a node comes back without its blobs, with a new disk under its old name. It must not pass for one that has them:
-// what it lacks would count as deleted. So its places in the groups go to a name that no node has, as if that machine were gone for
-// good, and the node gets copies like any newcomer.
+// What happens when a node comes back without blobs that it has acknowledged: with a new disk under its old name, or with an old copy of
+// its store. It must not count in any quorum. So its places as a replica go to a name that no node has, as if that machine were gone
+// for good, and the node is backfilled like any newcomer.
 
 import { prefixRange, textKey, unchanged } from '../meta/keys.js';
 import type { KvStore, Operation } from '../meta/kv.js';
-import { behindPrefix } from './behind-rows.js';
+import { TxnWriter } from '../meta/txn-writer.js';
+import { behindKey, behindPrefix, missedAgain } from './behind-rows.js';
 import { movedPrefix } from './move-reports.js';
 import { decodePlacement, encodePlacement, type Placement, placementKey } from './placement.js';
 
@@ -26,6 +27,41 @@ export async function areBlobsOnNodes(kv: Pick<KvStore, 'range'>): Promise<boole
 /** Says the same of a node that is away, and may never come back. */
 export async function loseStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string): Promise<void> {
   await changeStore(kv, nodeId, undefined);
+}
+
+/**
+ * For a store that has gone back in time. The node keeps its blobs and joins its partitions again, as a stale copy. `lostId` names the
+ * state of the store that is lost. May be repeated after a failure.
+ */
+export async function demoteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, lostId: string): Promise<void> {
+  for (;;) {
+    const row = await kv.get(textKey(placementKey));
+    if (row === undefined) return;
+    const { bits, groups } = decodePlacement(row.value);
+    const marks = new TxnWriter(kv);
+    for (const [group, { replicas, joining, leaving }] of groups.entries()) {
+      if (![...replicas, ...joining, ...leaving].includes(nodeId)) continue;
+      await marks.add({ kind: 'put', key: textKey(behindKey({ nodeId, group })), value: missedAgain });
+    }
+    await marks.end();
+    const demoted = groups.map((group) => {
+      if (!group.replicas.includes(nodeId)) return group;
+      const replicas = group.replicas.map((name) => (name === nodeId ? lostName(nodeId, lostId) : name));
+      return { ...group, replicas, joining: [...group.joining, nodeId] };
+    });
+    const { succeeded } = await kv.txn({
+      compares: [unchanged(row.key, row)],
+      success: [
+        { kind: 'put', key: row.key, value: encodePlacement({ bits, groups: demoted }) },
+        { kind: 'delete', range: prefixRange(textKey(`${movedPrefix}${nodeId}/`)) },
+      ],
+    });
+    if (succeeded) return;
+  }
+}
+
+function lostName(nodeId: string, lostId: string): string {
+  return `${nodeId} with the lost store ${lostId}`;
 }
 
 /** Without a new id, there is none. Returns whether the node had another one. */
@@ -61,7 +97,7 @@ async function changeStore(
 
 function withoutStore({ bits, groups }: Placement, nodeId: string, lostId: string): Placement {
   const isOther = (name: string) => name !== nodeId;
-  const lost = `${nodeId} with the lost store ${lostId}`;
+  const lost = lostName(nodeId, lostId);
   return {
     bits,
     groups: groups.map(({ replicas, joining, leaving }) => ({

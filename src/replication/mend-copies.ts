@@ -1,9 +1,9 @@
 // Makes the copies of one blob whole: reads all that there are, and gives every node that should have one and has none, or a damaged
-// one, the bytes of another. So a blob is saved that most nodes have lost, which by itself would count as deleted.
+// one, the bytes of another.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobHash } from '../base/digest.js';
-import { refuseWhenCanceled, unlessCanceled } from '../base/interruptible.js';
+import { refuseWhenCanceled } from '../base/interruptible.js';
 import { type ChunkCondition, isWholeIn } from '../cluster/recovery.js';
 import type { BehindRows } from './behind-rows.js';
 import type { ClusterMap } from './cluster-map.js';
@@ -15,8 +15,6 @@ export interface MendCopiesParts {
   readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
   readonly behind: Pick<BehindRows, 'note'>;
-  /** Resolves when so many bytes more may be moved. */
-  pace(bytes: number): Promise<void>;
 }
 
 /** A node that cannot be written to is noted as behind, and fetches the blob when it can. */
@@ -49,7 +47,7 @@ export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal:
 }
 
 async function copyTo(
-  { nodes, pace }: MendCopiesParts,
+  { nodes }: MendCopiesParts,
   nodeId: string,
   source: string,
   hash: BlobHash,
@@ -60,7 +58,6 @@ async function copyTo(
     if (copy === undefined) return false;
     const { handle, part } = copy;
     try {
-      await unlessCanceled(pace(handle.digest.size), signal);
       await nodes.ask(nodeId, (store) => store.write(blobPieces(handle), { expect: handle.digest, part, signal }));
     } finally {
       await handle.close();

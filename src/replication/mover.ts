@@ -17,6 +17,8 @@ import { groupOf, lastBefore } from './placement.js';
 
 export interface MoverParts extends MoveParts {
   readonly kv: Pick<KvStore, 'txn'>;
+  /** Whether the store may lack changes although no row marks it as stale. Each partition is then compared once, as soon as possible. */
+  readonly needsComparison?: boolean;
   /** Called when this node has no blobs but of its own groups. */
   onInPlace(): Promise<void>;
   /** Told why a group could not be moved, and not again until one could be. All are tried again. */
@@ -25,7 +27,8 @@ export interface MoverParts extends MoveParts {
 
 interface Move {
   readonly group: number;
-  readonly kind: 'fill' | 'leave';
+  /** A node joins a partition, catches up as a stale replica, or compares after a crash: all three are backfills. */
+  readonly kind: 'join' | 'catch up' | 'compare' | 'leave';
 }
 
 /** What moves wait for after a failure: to try their own group again, or for this node to have room. */
@@ -34,7 +37,7 @@ type Obstacle = number | 'room';
 export class Mover {
   readonly #parts: MoverParts;
   readonly #stopping = new AbortController();
-  readonly #underWay = new Map<number, Promise<void>>();
+  readonly #underWay = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   /** How often moves have failed for the same reason since one last succeeded. */
   readonly #failures = new Map<Obstacle, number>();
   /** What is not tried again yet. */
@@ -43,6 +46,8 @@ export class Mover {
   readonly #written = new Set<number>();
   /** The revisions by which groups were moved. Until the map has come so far, they seem to be waiting for it. */
   readonly #done = new Map<number, number>();
+  /** The partitions that were compared with all their replicas since the start, as `BITS/INDEX`: a split gives them other indexes. */
+  readonly #compared = new Set<string>();
   #isInTrouble = false;
   #stopFollowing = () => {};
   #checks: Promise<unknown> | undefined;
@@ -59,11 +64,24 @@ export class Mover {
     this.#look();
   }
 
+  /** Whether `needsComparison` has left nothing to do. */
+  get isCompared(): boolean {
+    return this.#parts.map.placement.groups.every((_, group) => !this.#awaitsComparison(group));
+  }
+
+  #awaitsComparison(group: number): boolean {
+    const { map, needsComparison = false } = this.#parts;
+    if (!needsComparison) return false;
+    const { bits, groups } = map.placement;
+    const { replicas } = groups[group]!;
+    return replicas.length > 1 && replicas.includes(map.self) && !this.#compared.has(`${bits}/${group}`);
+  }
+
   async close(): Promise<void> {
     this.#stopping.abort();
     this.#stopFollowing();
     await this.#checks;
-    await Promise.all(this.#underWay.values());
+    await Promise.all([...this.#underWay.values()].map(({ ended }) => ended));
   }
 
   #look(): void {
@@ -71,16 +89,22 @@ export class Mover {
     if (this.#stopping.signal.aborted || !map.isCurrent) return;
     const isShown = (group: number) => (this.#done.get(group) ?? 0) <= map.revision;
     for (const move of this.#due()) {
-      if (this.#underWay.size >= limits.groupsMovedAtOnceCountMax) return;
+      if (!this.#hasSlot(move)) continue;
       if (this.#underWay.has(move.group) || this.#resting.has(move.group) || !isShown(move.group)) continue;
-      if (move.kind === 'fill' && this.#resting.has('room')) continue;
+      if (move.kind !== 'leave' && this.#resting.has('room')) continue;
       if (move.kind === 'leave' && this.#isWritten(move.group)) continue;
       const moving = this.#move(move).finally(() => {
         this.#underWay.delete(move.group);
         this.#look();
       });
-      this.#underWay.set(move.group, moving);
+      this.#underWay.set(move.group, { kind: move.kind, ended: moving });
     }
+  }
+
+  /** Joins may be throttled, so they have slots of their own, and a repair never waits for them. */
+  #hasSlot({ kind }: Move): boolean {
+    const rivals = [...this.#underWay.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
+    return rivals.length < limits.groupsMovedAtOnceCountMax;
   }
 
   /** If so, looks again when it is no longer. */
@@ -106,19 +130,23 @@ export class Mover {
           ? replicas.includes(self) || joining.includes(self)
           : joining.includes(self) && !map.hasReported(self, group)
       ) {
-        yield { group, kind: 'fill' };
+        yield { group, kind: joining.includes(self) ? 'join' : 'catch up' };
       } else if (leaving.includes(self) && !map.hasReported(self, group)) {
         yield { group, kind: 'leave' };
       }
+    }
+    for (const [group, { replicas }] of map.placement.groups.entries()) {
+      if (this.#awaitsComparison(group) && replicas.every((nodeId) => map.isUp(nodeId)))
+        yield { group, kind: 'compare' };
     }
   }
 
   /** Never rejects. */
   async #move({ group, kind }: Move): Promise<void> {
     try {
-      this.#done.set(group, await (kind === 'fill' ? this.#fill(group) : this.#leave(group)));
+      this.#done.set(group, await (kind === 'leave' ? this.#leave(group) : this.#fill(group)));
       this.#failures.delete(group);
-      if (kind === 'fill') this.#failures.delete('room');
+      if (kind !== 'leave') this.#failures.delete('room');
       this.#isInTrouble = false;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
@@ -144,9 +172,13 @@ export class Mover {
 
   /** Until the node has missed nothing while it filled the group. Returns the revision that says so. */
   async #fill(group: number): Promise<number> {
+    const { map } = this.#parts;
     const { signal } = this.#stopping;
     for (;;) {
+      const { bits, groups } = map.placement;
+      const areAllUp = groups[group]!.replicas.every((nodeId) => map.isUp(nodeId));
       const revision = await whole(fillGroup(this.#parts, group, signal));
+      if (areAllUp) this.#compared.add(`${bits}/${group}`);
       if (revision !== undefined) return revision;
       refuseWhenCanceled(signal);
     }

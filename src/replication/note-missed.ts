@@ -18,8 +18,7 @@ export interface Written {
 }
 
 /**
- * Answers which of these may be said to be stored. Those may not that other nodes keep by now, most of which have yet to get them: what a
- * majority of the replicas lacks counts as deleted.
+ * Answers which of these may be said to be stored. Those may not that other nodes keep by now, most of which have yet to get them.
  */
 export async function noteMissed({ map, behind }: NoteMissedParts, written: readonly Written[]): Promise<boolean[]> {
   let areOnMost: boolean[] = [];

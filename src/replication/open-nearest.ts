@@ -11,9 +11,10 @@ import { type GroupNodesParts, groupAt, readingOrderOf } from './group-nodes.js'
 import type { Hedges } from './hedges.js';
 import { isSilence } from './node-stores.js';
 import { ReplicatedHandle, type ReplicatedHandleParts } from './replicated-handle.js';
+import { findDeleted, isStaleCopy, type StaleCopiesParts } from './stale-copies.js';
 
-export interface OpenNearestParts extends GroupNodesParts {
-  readonly behind: Pick<BehindRows, 'note'>;
+export interface OpenNearestParts extends GroupNodesParts, Pick<StaleCopiesParts, 'tombstones'> {
+  readonly behind: Pick<BehindRows, 'note' | 'isNoted'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
 }
@@ -23,12 +24,18 @@ export async function openNearest(parts: OpenNearestParts, hash: BlobHash): Prom
   const { index } = groupAt(map, hash);
   const { nearest, others, away } = readingOrderOf(parts, index);
   const readers = [...nearest, ...others, ...away];
+  // A node may catch up while it is asked.
+  const stale = readers.filter((nodeId) => isStaleCopy(parts, { hash, nodeId }));
   const search = new CopySearch(parts, hash, readers);
   await search.lookAt(nearest, () => 'enough');
   await search.lookAt(others);
   if (search.isOpen) await search.lookAt(away);
   const first = search.end();
   if (first === undefined) return undefined;
+  if (stale.includes(first.nodeId) && (await findDeleted(parts, [hash])).size > 0) {
+    await first.handle.close();
+    return undefined;
+  }
   return new ReplicatedHandle({
     self: map.self,
     first,

@@ -81,6 +81,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
   readonly #deletions = new Set<Deletion>();
   readonly #condemned: CondemnedBlobs;
   readonly #promises: KeptPromises | undefined;
+  #changesCount = 0;
 
   constructor({ store, map, clock, onSweepLost, promises, sweepsCount }: OwnStoreParts) {
     super(store);
@@ -88,6 +89,11 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
     this.#condemned = new CondemnedBlobs({ clock, onLost: onSweepLost, count: sweepsCount });
     this.#map = map;
     this.#clock = clock;
+  }
+
+  /** Grows after every write and every deletion. */
+  get changesCount(): number {
+    return this.#changesCount;
   }
 
   record(group: number): Recording {
@@ -108,12 +114,16 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
 
   /** Stores a blob that another node has, in silence. */
   writeCopy(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    return this.store.write(source, options);
+    return this.#counted(this.store.write(source, options));
   }
 
   /** The same for many small ones. */
   writeCopies(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    return this.store.writeMany(blobs, options);
+    return this.#counted(this.store.writeMany(blobs, options));
+  }
+
+  #counted<T>(change: Promise<T>): Promise<T> {
+    return change.finally(() => this.#changesCount++);
   }
 
   /** Deletes blobs, except those that were written since the recording began: their writers count on this copy. */
@@ -121,7 +131,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
     return this.#whileWritersWait(hashes, async (blobs) => {
       await this.#writes.settled((blob) => blobs.has(hashKey(blob)));
       const left = hashes.filter((hash) => !written.has(hashKey(hash)));
-      if (left.length > 0) await this.store.delete(left);
+      if (left.length > 0) await this.#counted(this.store.delete(left));
       return left.length;
     });
   }
@@ -238,11 +248,12 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
   override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     // Before the deletion, so that whoever looks afterwards cannot miss it.
     this.#note(hashes, 'deleted', 'written');
-    return super.delete(hashes, options);
+    return this.#counted(super.delete(hashes, options));
   }
 
   /** Others see these blobs from now on. */
   #stored(hashes: readonly BlobHash[]): void {
+    this.#changesCount++;
     this.#condemned.spare(hashes);
     this.#note(hashes, 'written', 'deleted');
   }

@@ -1,5 +1,7 @@
 // What a placement should come to: which nodes there are for blobs, and how many copies are wanted.
 
+import type { Placement } from './placement.js';
+
 export interface DataNode {
   readonly nodeId: string;
   /** Copies of a blob lie in different zones, as far as there are any. A node with an empty zone stands for itself. */
@@ -9,10 +11,11 @@ export interface DataNode {
   /**
    * - `open`: gets its share.
    * - `kept`: keeps what it has, and gets nothing new. It is away for a moment, or in maintenance.
-   * - `draining`: gives everything to others.
+   * - `draining`: gives everything to others, as far as they can take it without a blob having fewer replicas.
+   * - `excluded`: has no data role, so it gives everything to others and does not count as a place for replicas.
    * - `lost`: has been away for so long that others take its place. Where there are no others, it is still expected back.
    */
-  readonly use: 'open' | 'kept' | 'draining' | 'lost';
+  readonly use: 'open' | 'kept' | 'draining' | 'excluded' | 'lost';
 }
 
 export interface PlacementAims {
@@ -28,7 +31,15 @@ export interface PlacementAims {
   readonly fillsPerNodeMax: number;
 }
 
-/** How many copies there can be. */
+/** Whether a partition has fewer replicas than it could have, not counting lost ones. Its joining node then repairs it. */
+export function needsRepair({ groups }: Placement, aims: Pick<PlacementAims, 'nodes' | 'copies'>): boolean {
+  const nodes = aims.nodes.filter(({ use }) => use !== 'lost');
+  const alive = new Set(nodes.map(({ nodeId }) => nodeId));
+  const copies = possibleCopies({ nodes, copies: aims.copies });
+  return groups.some(({ replicas }) => replicas.filter((nodeId) => alive.has(nodeId)).length < copies);
+}
+
+/** How many copies there can be. A draining node counts, so that a drain never lowers the number. */
 export function possibleCopies({ nodes, copies }: Pick<PlacementAims, 'nodes' | 'copies'>): number {
-  return Math.min(copies, nodes.filter(({ use }) => use !== 'draining').length);
+  return Math.min(copies, nodes.filter(({ use }) => use !== 'excluded').length);
 }

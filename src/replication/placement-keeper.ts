@@ -92,7 +92,7 @@ export class PlacementKeeper {
     const reports = now.reports.filter(isDue).slice(0, limits.moveReportsAtOnceCountMax);
     const reported = after(now, reports);
     const wanted = row === undefined ? firstPlacement(aims, holders) : nextPlacement(reported, aims);
-    const { placement, joins, losses, whole } = withFewMoves(reported, wanted, aims);
+    const { placement, joins, losses, whole } = withFewMoves(reported, wanted);
     if (placement === now.placement && reports.length === 0) return false;
     const key = textKey(placementKey);
     const deletion = (name: string): Operation => ({ kind: 'delete', range: { start: textKey(name) } });
@@ -112,7 +112,7 @@ export class PlacementKeeper {
       operations.set(movedKey(join), deletion(movedKey(join)));
       missed(join);
     }
-    // Nobody has to wait for what a lost node has: the others have that, too.
+    // A former replica has nothing that the others lack, so no reader has to wait for it if it is lost.
     for (const loss of losses) missed(loss);
     for (const nodeId of leftOut(now.placement, placement)) {
       const prefix = `${behindPrefix}${nodeId}/`;
@@ -169,25 +169,24 @@ function isNamed({ groups }: Placement, { nodeId, group }: Missed): boolean {
 interface Moves {
   readonly placement: Placement;
   readonly joins: readonly Missed[];
-  /** Lost nodes whose places in a group others have taken. */
+  /** Replicas whose places in a group others have taken. */
   readonly losses: readonly Missed[];
   /** Replicas that must not be behind when others go. */
   readonly whole: readonly Missed[];
 }
 
 /** Puts off the groups that do not fit into one transaction. Each group may change by itself. */
-function withFewMoves(before: Placement, wanted: Placement, { nodes }: PlacementAims): Moves {
+function withFewMoves(before: Placement, wanted: Placement): Moves {
   const joins: Missed[] = [];
   const losses: Missed[] = [];
   const whole: Missed[] = [];
   if (before.bits !== wanted.bits) return { placement: wanted, joins, losses, whole };
-  const lost = new Set(nodes.filter(({ use }) => use === 'lost').map(({ nodeId }) => nodeId));
   let isChanged = false;
   const groups = wanted.groups.map((group, index) => {
     const was = before.groups[index]!;
     if (group === was) return group;
     const coming = group.joining.filter((nodeId) => !was.joining.includes(nodeId));
-    const replaced = group.leaving.filter((nodeId) => lost.has(nodeId) && was.replicas.includes(nodeId));
+    const replaced = group.leaving.filter((nodeId) => was.replicas.includes(nodeId));
     const staying = mustBeWhole(was.replicas.length, group.replicas.length) ? group.replicas : [];
     const movesCount = [joins, losses, whole, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
     if (movesCount > limits.joinsAtOnceCountMax) return was;

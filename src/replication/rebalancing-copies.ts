@@ -1,13 +1,14 @@
 // Rebalancing in a cluster that keeps copies. Blobs move towards an even distribution by themselves; an operator who starts it says how
-// fast, and sees how far it is. This stands in the metadata, so that every node knows it, and no restart ends it.
+// fast, and sees how far it is. This stands in the metadata, so that every node knows it, and no restart ends it. The rate
+// ends with its rebalance.
 
 import type { Clock } from '../base/clock.js';
 import type { RebalanceInfo, RebalanceStrategy } from '../cluster/cluster.js';
 import type { Rebalancing } from '../cluster/rebalancing.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
-import { textKey } from '../meta/keys.js';
-import type { KvStore } from '../meta/kv.js';
+import { textKey, unchanged } from '../meta/keys.js';
+import type { KvStore, Operation } from '../meta/kv.js';
 
 export interface RebalancingCopiesParts {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -16,6 +17,8 @@ export interface RebalancingCopiesParts {
   readonly clock: Pick<Clock, 'now'>;
   /** Copies of groups that nodes have yet to fetch. */
   countMoves(): number;
+  /** Whether a node has yet to hand off a partition, also one whose drain waits. */
+  isHandingOff(): boolean;
   /** Blobs in a group, on average. */
   blobsPerGroup(): Promise<number>;
 }
@@ -47,9 +50,23 @@ export class RebalancingCopies implements Rebalancing {
     const { kv, clock, countMoves } = this.#parts;
     const blobsPerGroup = await this.#parts.blobsPerGroup();
     const row: RebalanceRow = { startedAt: clock.now(), moves: countMoves(), blobsPerGroup, bytesPerSecond };
-    const value = encodeJsonRow({ version: 1, ...row });
-    await kv.txn({ success: [{ kind: 'put', key: textKey(rebalanceKey), value }] });
+    await kv.txn({ success: [put(this.#isDone() ? completed(row) : row)] });
     return this.#infoOf(row);
+  }
+
+  /** Removes the rate once the rebalance is done. To be called regularly by one node. */
+  async endIfDone(): Promise<void> {
+    const { kv, rows } = this.#parts;
+    const row = this.#row();
+    if (row?.bytesPerSecond === undefined || !this.#isDone()) return;
+    await kv.txn({
+      compares: [unchanged(textKey(rebalanceKey), rows.get(rebalanceKey))],
+      success: [put(completed(row))],
+    });
+  }
+
+  #isDone(): boolean {
+    return !this.#parts.isHandingOff() && this.#parts.countMoves() === 0;
   }
 
   info(): RebalanceInfo {
@@ -60,7 +77,7 @@ export class RebalancingCopies implements Rebalancing {
     const { clock, countMoves } = this.#parts;
     if (row === undefined) {
       const nothing = { migratedChunks: 0, totalChunks: 0, startedAt: undefined, estimatedCompletion: undefined };
-      return { state: 'idle', ...nothing };
+      return { state: this.#isDone() ? 'idle' : 'running', ...nothing };
     }
     const { startedAt, blobsPerGroup } = row;
     const left = countMoves();
@@ -70,7 +87,7 @@ export class RebalancingCopies implements Rebalancing {
     const now = clock.now();
     const isKnown = done > 0 && left > 0;
     return {
-      state: left === 0 ? 'completed' : 'running',
+      state: left === 0 && !this.#parts.isHandingOff() ? 'completed' : 'running',
       migratedChunks: Math.round(done * blobsPerGroup),
       totalChunks: Math.round(moves * blobsPerGroup),
       startedAt,
@@ -82,4 +99,12 @@ export class RebalancingCopies implements Rebalancing {
     const row = this.#parts.rows.get(rebalanceKey);
     return row && (decodeJsonRow(row.value) as RebalanceRow);
   }
+}
+
+function completed(row: RebalanceRow): RebalanceRow {
+  return { ...row, bytesPerSecond: undefined };
+}
+
+function put(row: RebalanceRow): Operation {
+  return { kind: 'put', key: textKey(rebalanceKey), value: encodeJsonRow({ version: 1, ...row }) };
 }

@@ -38,6 +38,7 @@ import { listGroups } from './list-groups.js';
 import type { NodeStores } from './node-stores.js';
 import { NodeWrites } from './node-writes.js';
 import { openNearest } from './open-nearest.js';
+import type { Tombstones } from './tombstones.js';
 import { spreadBlob, writeBlob } from './write-blob.js';
 import { writeManyCopies } from './write-copies.js';
 import { resultAfter } from './write-outcome.js';
@@ -45,11 +46,14 @@ import { resultAfter } from './write-outcome.js';
 export interface ReplicatedStoreParts {
   readonly map: ClusterMap;
   readonly nodes: NodeStores;
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<BehindRows, 'note' | 'isNoted'>;
+  readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
 }
 
 export class ReplicatedStore implements BlobStore {
+  /** What `settled` waits for. */
+  readonly changes = new ChangesUnderWay();
   readonly #parts: ReplicatedStoreParts & {
     readonly hedges: Hedges;
     readonly changes: ChangesUnderWay;
@@ -62,7 +66,7 @@ export class ReplicatedStore implements BlobStore {
   constructor(parts: ReplicatedStoreParts) {
     const { map, nodes, clock } = parts;
     const writes = new NodeWrites(map.self, nodes);
-    this.#parts = { ...parts, hedges: new Hedges(clock), changes: new ChangesUnderWay(), writes };
+    this.#parts = { ...parts, hedges: new Hedges(clock), changes: this.changes, writes };
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {

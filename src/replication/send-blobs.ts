@@ -4,7 +4,7 @@ import { allDone } from '../base/all-done.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash } from '../base/digest.js';
-import { refuseWhenCanceled, unlessCanceled } from '../base/interruptible.js';
+import { refuseWhenCanceled } from '../base/interruptible.js';
 import type { Places } from '../base/places.js';
 import { openCopy } from './open-copy.js';
 
@@ -13,8 +13,6 @@ export interface SendBlobsParts {
   readonly own: Pick<BlobStore, 'stat' | 'open'>;
   /** The store of the whole cluster. */
   readonly replicated: Pick<BlobStore, 'write'>;
-  /** Resolves when so many bytes more may be moved. */
-  pace(bytes: number): Promise<void>;
   /** As `CopyBlobsParts.places`. */
   readonly places: Places;
 }
@@ -40,7 +38,7 @@ export async function sendBlobs(
 }
 
 async function sendBlob(
-  { own, replicated, pace }: SendBlobsParts,
+  { own, replicated }: SendBlobsParts,
   hash: BlobHash,
   signal: AbortSignal | undefined,
 ): Promise<void> {
@@ -48,7 +46,6 @@ async function sendBlob(
   if (copy === undefined) return;
   const { handle, part } = copy;
   try {
-    await unlessCanceled(pace(handle.digest.size), signal);
     await replicated.write(blobPieces(handle), { expect: handle.digest, part, signal });
   } finally {
     await handle.close();

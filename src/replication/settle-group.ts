@@ -31,7 +31,7 @@ export function settleGroup(group: PlacementGroup, aims: GroupAims): PlacementGr
 /** 0 for a node that keeps its place. */
 export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): number {
   if (node === undefined) return 3;
-  return { open: 0, kept: 0, draining: 1, lost: 2 }[node.use];
+  return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
 }
 
 function countThatStays(replicas: readonly string[], wanted: number, { isBehind }: GroupAims): number {

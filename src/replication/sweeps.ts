@@ -14,16 +14,21 @@ import { unlessCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { type Random, uniqueName } from '../base/random.js';
 import type { BehindRows, Missed } from './behind-rows.js';
+import type { ChangesUnderWay } from './changes-under-way.js';
 import { type ClusterMap, cutOff } from './cluster-map.js';
 import { canDelete, refusalToDelete } from './deletion-quorum.js';
 import { type Copies, type CopyAttempt, gatherCopies, type Verdict } from './gather-copies.js';
 import { NodeStores } from './node-stores.js';
 import { groupOf, type Placement } from './placement.js';
 import type { SweptBlobs, SweptNode } from './swept-node.js';
+import type { Tombstones } from './tombstones.js';
 
 export interface SweepsParts {
   readonly map: ClusterMap;
   readonly behind: Pick<BehindRows, 'note'>;
+  readonly tombstones: Pick<Tombstones, 'record'>;
+  /** A backfill waits for the deletions in here before it decides about their blobs. */
+  readonly changes: Pick<ChangesUnderWay, 'add'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
   /** Names of the nodes that have clients. `failed_precondition` while there are some that know nothing of sweeps. */
@@ -170,8 +175,26 @@ export class Sweeps {
     return (await gatherCopies(attempts, judge, this.#parts.clock)).done;
   }
 
-  async #end({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    const { map, clock, behind } = this.#parts;
+  #end(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    return this.#parts.changes.add(unneeded, this.#recordAndDelete(sweep, unneeded));
+  }
+
+  /**
+   * Every explicit delete gets a tombstone. Collected and evicted blobs get one only if a node misses the deletion: if a restored
+   * snapshot brings one back, it is collected or evicted again.
+   */
+  async #recordAndDelete(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    if (sweep.cause === 'ordered' && this.#parts.map.isCurrent) {
+      await this.#parts.tombstones.record(unneeded, 'deleted').catch(async (error: unknown) => {
+        await this.#delete(sweep, []);
+        throw error;
+      });
+    }
+    return this.#delete(sweep, unneeded);
+  }
+
+  async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    const { map, clock, behind, tombstones } = this.#parts;
     // After a long pause the replicas may have given up.
     const isLate = clock.monotonic() - beganAt > limits.condemnedMilliseconds / 2;
     const going = isLate || !map.isCurrent ? [] : unneeded;
@@ -195,6 +218,9 @@ export class Sweeps {
     const gone = new Map([...questions.keys()].map((nodeId) => [nodeId, goneAt(nodeId, answers.get(nodeId))]));
     const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
     const isGone = (blob: BlobHash) => this.#isEnough(cause, blob, isGoneAt(blob));
+    const isMissed = (blob: BlobHash) => holdersOf(map.placement, [blob]).some(({ nodeId }) => !isGoneAt(blob)(nodeId));
+    const missed = cause === 'ordered' ? [] : going.filter((blob) => isGone(blob) && isMissed(blob));
+    await tombstones.record(missed, 'collected');
     await behind.note(() =>
       going.flatMap((blob): Missed[] => {
         const holders = holdersOf(map.placement, [blob]);

@@ -16,10 +16,12 @@ import { type GroupNodesParts, groupAt, wakeSpared, writersOf } from './group-no
 import type { NodeWrites } from './node-writes.js';
 import { noteMissed } from './note-missed.js';
 import { copiesNeeded, majority } from './placement.js';
+import type { Tombstones } from './tombstones.js';
 import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from './write-outcome.js';
 
 export interface WriteCopiesParts extends GroupNodesParts {
   readonly behind: Pick<BehindRows, 'note'>;
+  readonly tombstones: Pick<Tombstones, 'record'>;
   readonly clock: Clock;
   readonly changes: ChangesUnderWay;
   readonly writes: NodeWrites;

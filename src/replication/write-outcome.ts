@@ -2,6 +2,7 @@
 
 import type { WriteResult } from '../base/blob-store.js';
 import { CairnError, errorCode } from '../base/errors.js';
+import type { ClusterMap } from './cluster-map.js';
 import type { Copies, Verdict } from './gather-copies.js';
 import { isSilence } from './node-stores.js';
 import { majority, type PlacementGroup } from './placement.js';
@@ -47,12 +48,31 @@ export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSig
   return new CairnError('replication_failed', `too few copies could be made: ${names} failed`, { cause: failures[0] });
 }
 
-export function tooFew(count: number, group: PlacementGroup, needed = majority(group)): CairnError {
-  if (count === 0) return new CairnError('no_node', 'no node that keeps this blob takes writes');
-  const isMajority = count >= majority(group);
-  return new CairnError(
-    'too_few_replicas',
-    `${count} of the ${group.replicas.length} nodes that keep this blob can be reached, ` +
-      (isMajority ? `and ${needed} copies were asked for` : 'which is no majority'),
-  );
+/** `count` replicas can take part. `map` tells why the others cannot, where that is known. */
+export function tooFew(
+  count: number,
+  group: PlacementGroup,
+  { needed = majority(group), map }: { readonly needed?: number; readonly map?: Pick<ClusterMap, 'absenceOf'> } = {},
+): CairnError {
+  const causes = map === undefined ? '' : causesIn(group, map);
+  if (count === 0) return new CairnError('no_node', `no replica of this blob takes writes${causes}`);
+  const replicas = `${count} of the ${group.replicas.length} replicas of this blob`;
+  const demand = count >= majority(group) ? `${needed} were asked for` : `a quorum is ${majority(group)}`;
+  return new CairnError('too_few_replicas', `only ${replicas} can take part, and ${demand}${causes}`);
+}
+
+function causesIn(group: PlacementGroup, map: Pick<ClusterMap, 'absenceOf'>): string {
+  const absent = group.replicas.flatMap((nodeId) => {
+    const absence = map.absenceOf(nodeId);
+    return absence === undefined ? [] : [{ nodeId, absence }];
+  });
+  if (absent.length === 0) return '';
+  const causes = `: ${absent.map(({ nodeId, absence }) => `${nodeId} is ${absence}`).join(', ')}`;
+  const paused = absent.find(({ absence }) => absence === 'in maintenance');
+  if (paused !== undefined) return `${causes}. \`cairn cluster maintenance ${paused.nodeId} off\` ends that`;
+  const offline = absent.find(({ absence }) => absence === 'offline');
+  if (offline !== undefined) {
+    return `${causes}. Start ${offline.nodeId}, or run \`cairn cluster replace ${offline.nodeId}\` if it is lost for good`;
+  }
+  return `${causes}. If this lasts, \`cairn cluster accept-loss\` says what is lost`;
 }

@@ -23,8 +23,10 @@ import type { KvStore } from '../meta/kv.js';
 import { countBehind } from '../replication/behind-rows.js';
 import { noteStore } from '../replication/lost-store.js';
 import { placementKey } from '../replication/placement.js';
+import { StoreGeneration } from '../replication/store-generation.js';
 import type { ServerConfig } from './config.js';
 import { followNodes, type OpenedNodes } from './follow-nodes.js';
+import { generationFile } from './generation-file.js';
 import type { HealthMonitor } from './health/health-monitor.js';
 import { membershipCheck } from './health/metadata-checks.js';
 import type { createLogger } from './logger.js';
@@ -40,15 +42,33 @@ export interface OpenNodesParts extends Omit<NodeTokenParts, 'nodeId'> {
   readonly tracer: Tracer | undefined;
 }
 
+export interface OwnNode extends OpenedNodes {
+  readonly token: NodeToken;
+  /** Undefined where this node keeps no replicas. */
+  readonly generation: StoreGeneration | undefined;
+}
+
 /** Knows the other nodes, and how to reach them. */
-export async function openNodes(parts: OpenNodesParts): Promise<OpenedNodes & { readonly token: NodeToken }> {
+export async function openNodes(parts: OpenNodesParts): Promise<OwnNode> {
   const { config, logger, kv, clock, random, tracer } = parts;
   // The first settings are made with it.
-  await ensureClusterId(kv, random);
+  const clusterId = await ensureClusterId(kv, random);
   const storeId = await readStoreId({ fs: nodeFileSystem, directory: config.data });
   const hasBlobs = config.meta !== 'level' && config.bucket === undefined;
-  if (hasBlobs && storeId !== undefined && (await noteStore(kv, config.nodeId, storeId))) {
-    logger.warn('this node has lost the blobs that it had: it gets copies from the others');
+  let generation: StoreGeneration | undefined;
+  if (hasBlobs && storeId !== undefined) {
+    if (await noteStore(kv, config.nodeId, storeId)) {
+      logger.warn('this node has lost the blobs that it had: it gets copies from the others');
+    }
+    generation = await StoreGeneration.open({
+      ...{ kv, clock, clusterId, storeId, nodeId: config.nodeId, file: generationFile(config.data) },
+      onRolledBack: (generations) =>
+        logger.warn(
+          generations,
+          'the data directory is an old copy, or a clone of it has run: this node is no replica until it is backfilled',
+        ),
+      onFailed: (err) => logger.warn({ err }, 'the generation of the store could not be recorded: retrying'),
+    });
   }
   const token = new NodeToken({ ...parts, nodeId: config.nodeId });
   const { durability, raft } = config;
@@ -56,7 +76,7 @@ export async function openNodes(parts: OpenNodesParts): Promise<OpenedNodes & { 
     ...{ logger, kv, clock, random, durability, tracer, tls: raft.tls },
     token: () => token.text(),
   });
-  return { ...nodes, token };
+  return { ...nodes, token, generation };
 }
 
 export interface ClusterComposeParts
@@ -64,6 +84,8 @@ export interface ClusterComposeParts
   /** Undefined where there is nothing to move. */
   readonly rebalancing: Rebalancing | undefined;
   readonly mend: RecoveryParts['mend'];
+  /** Undefined where the blobs have no replicas on other nodes. */
+  readonly locate: ClusterParts['locate'] | undefined;
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
   readonly opened: OpenedNodes;
   readonly health: ClusterHealthSource;
@@ -126,6 +148,11 @@ export async function composeCluster(parts: ClusterComposeParts): Promise<Cluste
     service: {
       ...{ cluster, nodes, member, nodeId, health: parts.health },
       replicas: () => (rows.get(placementKey) === undefined ? 0 : (settingsIn(rows)?.replicas ?? 0)),
+      async locate(hashes) {
+        if (parts.locate !== undefined && rows.get(placementKey) !== undefined) return parts.locate(hashes);
+        const stats = await parts.store.stat(hashes);
+        return stats.map((stat) => [{ nodeId, role: 'current', isPresent: stat !== undefined }]);
+      },
       groupsBehind: () => countBehind(rows),
       placementEpoch: () => rows.get(placementKey)?.revision ?? 0,
     },

@@ -13,7 +13,7 @@ import type { Random } from '../base/random.js';
 import { untilTrue } from '../base/until-true.js';
 import { AgentClient } from '../client/agent-client.js';
 import { transportOver } from '../client/grpc/connect-transport.js';
-import type { Cluster } from '../cluster/cluster.js';
+import type { Cluster, LocatedReplica } from '../cluster/cluster.js';
 import type { ClusterMember } from '../cluster/cluster-member.js';
 import type { Rebalancing } from '../cluster/rebalancing.js';
 import { isWholeIn, type RecoveryParts } from '../cluster/recovery.js';
@@ -24,10 +24,13 @@ import type { ReferencedBlobs } from '../reference/referenced-blobs.js';
 import { BehindRows } from '../replication/behind-rows.js';
 import { cacheCapabilities, refuseOtherTerms } from '../replication/cache-terms.js';
 import { clientNodes, sweepsParts } from '../replication/client-nodes.js';
-import { dataNodes, holdsBlobs } from '../replication/data-nodes.js';
+import { type DamagedCopies, repairDamage } from '../replication/damage-repair.js';
+import { dataNodes, holdsBlobs, writesTombstones } from '../replication/data-nodes.js';
 import { fillGroup, type MoveParts } from '../replication/fill-group.js';
 import { FollowedMap } from '../replication/followed-map.js';
 import { countMoves } from '../replication/group-moves.js';
+import { currentCopiesMin } from '../replication/group-nodes.js';
+import { locateReplicas } from '../replication/locate-replicas.js';
 import { LoneStore } from '../replication/lone-store.js';
 import { mendCopies } from '../replication/mend-copies.js';
 import { Mover } from '../replication/mover.js';
@@ -35,16 +38,17 @@ import { NodeStores } from '../replication/node-stores.js';
 import { type KeptPromises, OwnStore } from '../replication/own-store.js';
 import { Pace } from '../replication/pace.js';
 import { groupOf, placementKey } from '../replication/placement.js';
-import type { PlacementAims } from '../replication/placement-aims.js';
+import { needsRepair, type PlacementAims } from '../replication/placement-aims.js';
 import { PlacementKeeper, type PlacementState } from '../replication/placement-keeper.js';
 import { RebalancingCopies } from '../replication/rebalancing-copies.js';
 import { ReplicatedStore } from '../replication/replicated-store.js';
 import { holdersOf, Sweeps } from '../replication/sweeps.js';
 import type { SweptNode } from '../replication/swept-node.js';
+import { Tombstones } from '../replication/tombstones.js';
 import { UseTellingStore } from '../replication/use-telling-store.js';
+import type { OwnNode } from './compose-cluster.js';
 import { type ClusterNotes, composeNotes } from './compose-notes.js';
 import type { ServerConfig } from './config.js';
-import type { OpenedNodes } from './follow-nodes.js';
 import type { createLogger } from './logger.js';
 
 export interface CopiesParts {
@@ -54,12 +58,12 @@ export interface CopiesParts {
   readonly random: Random;
   readonly kv: KvStore;
   /** This node's. */
-  readonly store: BlobStore;
+  readonly store: BlobStore & DamagedCopies;
   readonly notes: OwnNotes;
   /** What this node has promised about its blobs, if it is a cache. */
   readonly promises: KeptPromises | undefined;
   readonly sweepsCount: Int32Array;
-  readonly opened: OpenedNodes;
+  readonly opened: OwnNode;
   /** Of the Raft group that has the metadata, if one does. */
   readonly members: Pick<Members, 'list' | 'requireCopies'> | undefined;
   /** Called once, when blobs are no longer this node's alone. */
@@ -70,6 +74,7 @@ export interface CopiesParts {
 
 export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes'> {
   readonly mend: NonNullable<RecoveryParts['mend']>;
+  locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
   readonly keepers: Pick<Cluster, 'copyCount' | 'keepersOf'>;
   /** This node's store, as all nodes use it. */
@@ -92,14 +97,14 @@ export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swe
   /** What this node says of itself when it joins. */
   readonly capabilities: readonly string[];
   /** To be called when this node has joined. Resolves when it is decided where blobs lie, or that takes too long. */
-  start(member: Pick<ClusterMember, 'turn' | 'compare' | 'known'>): Promise<void>;
+  start(member: Pick<ClusterMember, 'turn' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
   /** To be called before the node leaves. */
   close(): Promise<void>;
 }
 
 export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   const { config, logger, clock, random, kv, opened, onReplicated } = parts;
-  const { rows, nodes, peers } = opened;
+  const { rows, nodes, peers, generation } = opened;
   const self = config.nodeId;
   const map = new FollowedMap({ self, rows, nodes });
   const own = new OwnStore({
@@ -108,7 +113,8 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   });
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
   const behind = new BehindRows({ kv, map, clock });
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind, clock });
+  const tombstones = new Tombstones({ kv, map, random });
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock });
   const clients = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
   const agentOf = (nodeId: string) => {
@@ -125,7 +131,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     findHeld: (some) => parts.findHeld(some),
   };
   const sweeps = new Sweeps({
-    ...{ map, behind, clock, random },
+    ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
     async clientNodes() {
       const members = (await parts.members?.list()) ?? [];
       return clientNodes(
@@ -153,28 +159,40 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       const wanted = aims();
       return wanted === undefined || rows.get(placementKey) === undefined ? 0 : countMoves(map.placement, wanted);
     },
+    isHandingOff() {
+      const isDraining = (nodeId: string) => nodes.find(nodeId)?.state === 'draining';
+      return map.placement.groups.some(
+        ({ replicas, leaving }) => replicas.some(isDraining) || leaving.some((nodeId) => map.isUp(nodeId)),
+      );
+    },
     blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.groups.length,
   });
   const pace = new Pace(clock, () => {
     const rate = rebalancing.bytesPerSecond;
+    const wanted = rate === undefined ? undefined : aims();
+    // A node that makes up for a lost replica may have to finish its other moves first, so none is throttled then.
+    if (rate === undefined || wanted === undefined || needsRepair(map.placement, wanted)) return undefined;
     const movers = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
-    return rate === undefined ? undefined : rate / Math.max(1, movers);
+    return rate / Math.max(1, movers);
   });
   const writers = new Set<ReplicatedStore['settled']>([(...which) => replicated.settled(...which)]);
   const writesSettled: ReplicatedStore['settled'] = async (...which) => {
     await Promise.all(Array.from(writers, (settled) => settled(...which)));
   };
-  const hasOldBlobs = () => nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
+  // A replica that was forgotten and comes back is no newcomer: what only it has may have been deleted.
+  const hasOldBlobs = () => !generation?.isReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
   const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
     [...replicas, ...joining, ...leaving].includes(self),
   );
   // A node that has a place, and was known to have nothing from before, got what it has from the others.
   const isHolder =
+    !generation?.isReplica &&
     (!hasPlace || hasOldBlobs()) &&
     (settingsIn(rows) === undefined || (await parts.store.list({ limit: 1 })).length > 0);
   const moveParts: MoveParts = {
-    ...{ map, nodes: stores, own, behind, clock, random, replicated, hasOldBlobs, notes: clusterNotes.groups },
-    pace: (bytes) => pace.take(bytes),
+    ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
+    notes: clusterNotes.groups,
+    pace: (...bytes) => pace.take(...bytes),
     places: new Places(limits.copiesAtOnceCountMax),
     readMany: (nodeId, digests) => stores.ask(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected: (nodeId) =>
@@ -192,6 +210,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   const mover = new Mover({
     ...moveParts,
     kv,
+    needsComparison: generation?.needsComparison ?? false,
     onInPlace: () => nodes.dropCapability(self, holdsBlobs),
     onFailed: (err) => logger.warn({ err }, 'blobs could not be moved between nodes: trying again'),
   });
@@ -215,6 +234,10 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     nodes.list().length < config.raft.founders.length &&
     clock.monotonic() - openedAt < limits.foundersMillisecondsMax;
 
+  const stopping = new AbortController();
+  let repairing: Promise<void> | undefined;
+  const repair = (blob: BlobHash, signal: AbortSignal) => mendCopies({ map, nodes: stores, behind }, blob, signal);
+
   let keeper: PlacementKeeper | undefined;
   const stateFor = (turn: number | undefined): PlacementState | undefined => {
     const wanted = aims();
@@ -228,8 +251,9 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
 
   return {
     rebalancing,
+    locate: (blobs) => locateReplicas({ map, nodes: stores, clock }, blobs),
     keepers: {
-      copyCount: () => (isReplicated ? Math.min(...map.placement.groups.map(({ replicas }) => replicas.length)) : 1),
+      copyCount: () => (isReplicated ? currentCopiesMin(map) : 1),
       keepersOf: (blob) => (isReplicated ? map.placement.groups[groupOf(map.placement, blob)]!.replicas : [self]),
     },
     own,
@@ -270,7 +294,12 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     sweeps,
     swept: () => swept,
-    capabilities: [sweepsParts, ...(isHolder ? [holdsBlobs] : []), ...cacheCapabilities(config.cache?.keepSeconds)],
+    capabilities: [
+      sweepsParts,
+      writesTombstones,
+      ...(isHolder ? [holdsBlobs] : []),
+      ...cacheCapabilities(config.cache?.keepSeconds),
+    ],
     async fill(group, signal, onProgress) {
       if (!map.placement.groups[group]?.replicas.includes(self)) {
         throw new CairnError('failed_precondition', `this node keeps no copies of group ${group}`);
@@ -284,7 +313,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     spread: (...written) => replicated.spread(...written),
     async mend(chunk, signal) {
-      if (isReplicated) return mendCopies({ ...moveParts, behind }, chunk, signal);
+      if (isReplicated) return repair(chunk, signal);
       return { isWhole: await isWholeIn(parts.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
@@ -295,9 +324,22 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
         beginsPlacing: async () => parts.members?.requireCopies(),
         onFailed: (err) => logger.warn({ err }, 'it could not be changed where blobs lie: trying again'),
       });
-      map.onChange(() => keeper?.look());
+      map.onChange(() => {
+        keeper?.look();
+        // The next change makes up for a failure.
+        if (member.turn !== undefined) rebalancing.endIfDone().catch(() => {});
+      });
       keeper.look();
-      mover.start();
+      member.whenJoined(() => {
+        mover.start();
+        const canRepair = () => isReplicated && map.isCurrent;
+        const onFailed = (err: unknown) => logger.warn({ err }, 'damaged copies could not be repaired: retrying');
+        repairing = repairDamage({ store: parts.store, clock, random, canRepair, repair, onFailed }, stopping.signal);
+        generation?.start({
+          changesCount: () => own.changesCount,
+          isReplica: () => isReplicated && !hasOldBlobs(),
+        });
+      });
       if (settingsIn(rows) === undefined) return;
       const keepSeconds = config.cache?.keepSeconds;
       await refuseOtherTerms({ self, keepSeconds, nodes, known: () => member.known(), clock });
@@ -306,9 +348,12 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     async close() {
       stopLooking();
+      stopping.abort();
+      await repairing;
       await keeper?.close();
       await mover.close();
       await clients.close();
+      await generation?.close(mover.isCompared);
       map.close();
     },
   };

@@ -59,7 +59,7 @@ export interface FilesParts {
   /** This node's own store. */
   readonly own: Pick<BlobStore, 'usage'>;
   /** Undefined where the metadata is not shared. */
-  readonly copies: Pick<Copies, 'rebalancing' | 'keepers' | 'mend'> | undefined;
+  readonly copies: Pick<Copies, 'rebalancing' | 'keepers' | 'mend' | 'locate'> | undefined;
   /** Fails while what is new is not taken. */
   refuseWrites(): void;
   /** Connections of clients, of all threads. */
@@ -126,6 +126,7 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
   const cluster = await composeCluster({
     ...{ config, opened, logger, store, kv, clock, random, health, monitor, refuseWrites },
     ...{ rebalancing: parts.copies?.rebalancing, keepers: parts.copies?.keepers, mend: parts.copies?.mend },
+    locate: parts.copies?.locate,
     stats: nodeStats({ store: own, freeBytes, bytesMax: config.cache?.bytesMax, connections, streams }),
     chunkCount: async () => (await files.counts()).chunks,
   });

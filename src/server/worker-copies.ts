@@ -11,6 +11,7 @@ import { BehindRows } from '../replication/behind-rows.js';
 import { FollowedMap } from '../replication/followed-map.js';
 import { NodeStores } from '../replication/node-stores.js';
 import { ReplicatedStore } from '../replication/replicated-store.js';
+import { Tombstones } from '../replication/tombstones.js';
 import { UseTellingStore } from '../replication/use-telling-store.js';
 import type { ServerConfig } from './config.js';
 import { type FollowNodesParts, followNodes } from './follow-nodes.js';
@@ -49,7 +50,9 @@ export async function openWorkerCopies(parts: WorkerCopiesParts): Promise<Worker
   const { rows, nodes, peers } = opened;
   const map = new FollowedMap({ self, rows, nodes });
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind: new BehindRows({ kv, map, clock }), clock });
+  const behind = new BehindRows({ kv, map, clock });
+  const tombstones = new Tombstones({ kv, map, random });
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock });
   const read = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
   return {
     store: new MaintenanceStore(new ClientsStore(read, deleter), { refuseWrites: () => nodes.refuseWritesOfAll() }),

@@ -73,7 +73,9 @@ it('shows the nodes, and has one keep nothing new', async () => {
   await cairn('master-2', ['cluster', 'maintenance', 'master-3', 'off']);
   await group.kill('master-3');
   await prints('master-2', ['cluster', 'nodes'], row('master-3', 'offline'));
-  expect((await cairn('master-1', ['cluster', 'replace', 'master-2'])).stderr).toContain('stop it first');
+  for (const command of ['replace', 'forget']) {
+    expect((await cairn('master-1', ['cluster', command, 'master-2'])).stderr).toContain('stop it first');
+  }
   expect(await cairn('master-1', ['cluster', 'replace', 'master-3'])).toMatchObject({ code: 0 });
   for (const list of ['nodes', 'members']) {
     await prints('master-2', ['cluster', list], /^(master-[12]\t.*\n){2}$/);
@@ -105,4 +107,7 @@ it('makes one node a group of its own when the others are lost', async () => {
   expect((await cairn('master-3', ['cluster', 'members'])).stdout).toMatch(/^master-3\t\S+\tvoter\n$/);
   await cairn('master-3', ['meta', 'put', 'key', 'again']);
   expect((await cairn('master-3', ['meta', 'get', 'key'])).stdout).toBe('again');
+  // No write waits for the replicas of the lost nodes.
+  await prints('master-3', ['cluster', 'nodes'], /^master-3\t.*\n$/);
+  await prints('master-3', ['put', 'package.json', 'README.md', 'LICENSE'], /^(blake3:.*\n){3}$/);
 });

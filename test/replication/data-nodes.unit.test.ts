@@ -22,6 +22,7 @@ describe('dataNodes', () => {
     ],
     ['in maintenance', { isOnline: false, state: 'maintenance', since: 0 }, 'kept'],
     ['that is to be emptied', { state: 'draining' }, 'draining'],
+    ['that is to be emptied, and has been away for long', { isOnline: false, state: 'draining', since: 0 }, 'lost'],
   ])('uses a node %s as it should', (_, differences, use) => {
     expect(dataNodes([node(differences)], now)).toEqual([{ nodeId: 'n', zone: '', weight: 500, use }]);
   });
@@ -29,6 +30,6 @@ describe('dataNodes', () => {
   it('keeps blobs on masters only where there is no other node', () => {
     const master = node({ nodeId: 'm', roles: ['master'] });
     expect(dataNodes([master], now).map(({ use }) => use)).toEqual(['open']);
-    expect(dataNodes([master, node({})], now).map(({ use }) => use)).toEqual(['draining', 'open']);
+    expect(dataNodes([master, node({})], now).map(({ use }) => use)).toEqual(['excluded', 'open']);
   });
 });

@@ -61,6 +61,7 @@ it('does not take for deleted what a lost writer has left on most nodes, once so
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('uploaded once more');
   const { hash } = digestBlob(bytes);
+  await cluster.tombstones.record([hash], 'deleted');
   // Nobody has noted that d has missed it.
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
   expect(await cluster.storeAt('c').stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
@@ -86,6 +87,7 @@ it.each([
   const { hash } = digestBlob(bytes);
   const { behind, stores } = cluster;
   await stores.get(holder)!.write(bytes);
+  await cluster.tombstones.record([hash], 'deleted');
   await behind.note(() => [{ nodeId: holder, group: 0 }]);
   await cluster.readBehind();
   const parts = cluster.movePartsAt('a', {
@@ -99,6 +101,7 @@ it.each([
   };
   const rows: typeof parts.behind = {
     isNoted,
+    note: (missed) => behind.note(missed),
     fillBegins: (...fill) => behind.fillBegins(...fill),
     fillEnds: (...fill) => behind.fillEnds(...fill),
   };
@@ -142,6 +145,7 @@ it('deletes what was deleted, though somebody uploads something else for hours',
   const deleted = Buffer.from('deleted while it was away');
   const { hash } = digestBlob(deleted);
   await cluster.stores.get('a')!.write(deleted);
+  await cluster.tombstones.record([hash], 'deleted');
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
   const asked: string[] = [];
@@ -208,7 +212,8 @@ it('gives the others what it has from before it joins them', async () => {
 });
 
 it('stops at once, however slowly it may copy', async () => {
-  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(Buffer.from('lacking'));
   const stopping = new AbortController();
   const pace = () => {
@@ -241,5 +246,71 @@ it('begins again when it has not asked a node that has become a replica meanwhil
   expect(await cluster.readBehind()).toEqual(['a/0']);
   expect(await begin(() => {})).toBeDefined();
   expect(await cluster.readBehind()).toEqual([]);
+  await cluster.close();
+});
+
+it.each([
+  { name: 'is kept, and the others are told to fetch it', recordsDeletions: true, want: [true, ['b/0', 'c/0']] },
+  { name: 'is dropped while a node of release 0.2.0 may have deleted it', recordsDeletions: false, want: [false, []] },
+])('a blob without a tombstone that a majority lacks $name', async ({ recordsDeletions, want }) => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  cluster.recordsDeletions = recordsDeletions;
+  const { digest } = await cluster.stores.get('a')!.write(Buffer.from('the last copy'));
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  const [stat] = await (await fill(cluster)).stat([digest.hash]);
+  expect([stat !== undefined, await cluster.readBehind()]).toEqual(want);
+  await cluster.close();
+});
+
+it('fetches a blob that was deleted and stored again, although one of its two holders has gone back unnoticed', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('stored twice');
+  const { hash } = digestBlob(bytes);
+  const store = cluster.storeAt('b');
+  await store.delete([hash]);
+  cluster.down.add('a');
+  await store.write(bytes);
+  cluster.down.delete('a');
+  await cluster.stores.get('c')!.delete([hash]);
+  await cluster.readBehind();
+  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
+  expect(await cluster.readBehind()).toEqual(['c/0']);
+  await cluster.close();
+});
+
+it.each([
+  { name: 'as a stale replica', replicas: ['a', 'b', 'c'], joining: [] },
+  { name: 'as a new one, from the only current replica', replicas: ['lost', 'b', 'c'], joining: ['a'] },
+])('catches up while another replica is down, $name', async ({ replicas, joining }) => {
+  const cluster = await MemoryCluster.open({
+    names,
+    placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
+  });
+  const { digest } = await cluster.stores.get('b')!.write(Buffer.from('missed'));
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  for (const name of ['lost', 'c']) cluster.down.add(name);
+  expect(await (await fill(cluster)).stat([digest.hash])).toEqual([{ size: digest.size }]);
+  expect(await cluster.readBehind()).toEqual([]);
+  await cluster.close();
+});
+
+it('does not rely on a single replica that the metadata has just marked as stale', async () => {
+  const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  for (const name of ['c', 'd']) cluster.down.add(name);
+  await cluster.behind.note(() => [{ nodeId: 'b', group: 0 }]);
+  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  await cluster.close();
+});
+
+it('repairs a stale replica at full speed while a rebalance is throttled', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('lacking');
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+  const pace = () => Promise.reject(new Error('a repair was throttled'));
+  for await (const _ of fillGroup({ ...cluster.movePartsAt('a'), pace }, 0));
+  expect(await cluster.stores.get('a')!.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });

@@ -19,13 +19,25 @@ it('has others keep for its own sake what they have as a part', async () => {
 });
 
 it.each([
-  { name: 'gives them what it has from before, also after it has missed a deletion', hasOldBlobs: true, isLeft: true },
-  { name: 'does not bring back what they have deleted while it was away', hasOldBlobs: false, isLeft: false },
-])('$name', async ({ hasOldBlobs, isLeft }) => {
+  {
+    name: 'hands off what it has from before, also with a tombstone',
+    hasOldBlobs: true,
+    isDeleted: true,
+    isLeft: true,
+  },
+  {
+    name: 'does not bring back what was deleted while it was away',
+    hasOldBlobs: false,
+    isDeleted: true,
+    isLeft: false,
+  },
+  { name: 'hands off what the replicas lack without a tombstone', hasOldBlobs: false, isDeleted: false, isLeft: true },
+])('$name', async ({ hasOldBlobs, isDeleted, isLeft }) => {
   const group = { replicas: ['b'], joining: [], leaving: ['a'] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('only here');
   await cluster.stores.get('a')!.write(bytes);
+  if (isDeleted) await cluster.tombstones.record([digestBlob(bytes).hash], 'deleted');
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
   for await (const _ of leaveGroup(cluster.movePartsAt('a', { hasOldBlobs: () => hasOldBlobs }), 0));

@@ -49,7 +49,7 @@ async function openCluster(): Promise<(silent?: string) => ReturnType<typeof men
       return cluster.stores.get(nodeId)!;
     };
     const nodes = new NodeStores({ of, clock: systemClock });
-    return mendCopies({ map: cluster.mapAt('a'), nodes, behind: cluster.behind, pace: async () => {} }, hash, signal);
+    return mendCopies({ map: cluster.mapAt('a'), nodes, behind: cluster.behind }, hash, signal);
   };
 }
 

@@ -81,6 +81,7 @@ it('moves a group once, though it sees other changes before its own', async () =
     },
     behind: {
       isNoted: (missed) => behind.isNoted(missed),
+      note: (missed) => behind.note(missed),
       fillBegins(...fill) {
         begunCount++;
         return behind.fillBegins(...fill);

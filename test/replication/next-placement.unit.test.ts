@@ -248,7 +248,7 @@ describe('a step', () => {
     expect(begun.filter(({ replicas }) => lostOf(replicas) === 2).length).toBe(Math.min(15, mostLost));
   });
 
-  it('keeps a lost node where there is no other, and lets a drained one go', () => {
+  it('keeps a lost node and a draining one where there is no other', () => {
     const cluster = new ModelCluster(nodes(3), 3);
     cluster.settle(seededRandom(1));
     cluster.change('n-0', { use: 'lost' });
@@ -256,7 +256,7 @@ describe('a step', () => {
     expect(cluster.placement.groups.every(({ replicas }) => replicas.at(-1) === 'n-0')).toBe(true);
     cluster.change('n-0', { use: 'draining' });
     cluster.settle(seededRandom(1));
-    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 2)).toBe(true);
+    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
   });
 
   it('cuts groups when there are too few of them, once nothing is under way', () => {

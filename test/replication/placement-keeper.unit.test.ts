@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { limits } from '../../src/base/limits.js';
 import { absent, textKey } from '../../src/meta/keys.js';
+import { canHide } from '../../src/replication/group-nodes.js';
 import type { MoveOutcome, MoveReport } from '../../src/replication/move-reports.js';
 import {
   decodePlacement,
@@ -59,6 +60,7 @@ function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
   return afterChange({
     placement: { bits: 0, groups: [group] },
     reports: [{ nodeId: 'b', group: 0, outcome }],
+    copies: 1,
     nodes: [
       { ...node, nodeId: 'a', use: 'open' },
       { ...node, nodeId: 'b', use: 'draining' },
@@ -118,4 +120,24 @@ it('forgets no report when more nodes are to join than fit into one change', asy
     nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
   });
   expect(changed.at(-1)!.replicas).toContain('c');
+});
+
+it('lets readers call a blob absent after two former replicas are lost during their hand-off', async () => {
+  const nodes = [...'abcde'].map(
+    (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: 'de'.includes(nodeId) ? 'draining' : 'open' }),
+  );
+  const placement = { bits: 0, groups: [{ replicas: [...'abcde'], joining: [], leaving: [] }] };
+  const { groups, nodesBehind } = await afterChange({ placement, reports: [], nodes });
+  expect(groups[0]!.leaving).toEqual(['d', 'e']);
+  const isBehind = (nodeId: string) => nodesBehind.includes(`${nodeId}/0`);
+  expect(canHide({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
+});
+
+it('keeps the replicas of draining nodes that no other node can take', async () => {
+  const nodes = [...'abc'].map(
+    (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: nodeId === 'a' ? 'open' : 'draining' }),
+  );
+  const placement = { bits: 0, groups: [{ replicas: [...'abc'], joining: [], leaving: [] }] };
+  expect((await afterChange({ placement, reports: [], nodes })).groups).toEqual(placement.groups);
+  expect((await afterChange({ placement, reports: [], nodes, copies: 2 })).groups[0]!.leaving).toEqual(['c']);
 });

@@ -15,18 +15,20 @@ const aims = (...names: readonly string[]): PlacementAims => ({
   ...{ nodes: names.map(node), copies: 2, bits: 4, isBehind: () => false, fillsPerNodeMax: 2 },
 });
 
-it('tells how far it is until a new node has its share', async () => {
+it('tells how far it is until a new node has its share, and ends the rate then', async () => {
   const clock = new ManualClock();
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'meta');
   const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
   let placement = firstPlacement(aims('a', 'b'), []);
-  const wanted = aims('a', 'b', 'c', 'd');
+  let wanted = aims('a', 'b', 'c', 'd');
+  let isHandingOff = true;
   const rebalancing = new RebalancingCopies({
     ...{ kv, rows, clock },
     countMoves: () => countMoves(placement, wanted),
+    isHandingOff: () => isHandingOff,
     blobsPerGroup: async () => 10,
   });
-  expect(rebalancing.info()).toMatchObject({ state: 'idle', totalChunks: 0 });
+  expect(rebalancing.info()).toMatchObject({ state: 'running', startedAt: undefined });
   // Half of 16 groups with two copies each.
   expect(await rebalancing.start('balance_by_capacity', 5000)).toMatchObject({ state: 'running', totalChunks: 160 });
   await expect.poll(() => rebalancing.bytesPerSecond).toBe(5000);
@@ -38,6 +40,13 @@ it('tells how far it is until a new node has its share', async () => {
   const { migratedChunks, estimatedCompletion } = rebalancing.info();
   expect(migratedChunks).toBe(40);
   expect(estimatedCompletion).toBe(clock.now() + 3 * 60_000);
+  [placement, wanted] = [firstPlacement(aims('a', 'b'), []), aims('a', 'b')];
+  await rebalancing.endIfDone();
+  expect([rebalancing.info().state, rebalancing.bytesPerSecond]).toEqual(['running', 5000]);
+  isHandingOff = false;
+  await rebalancing.endIfDone();
+  expect(rebalancing.info().state).toBe('completed');
+  await expect.poll(() => rebalancing.bytesPerSecond).toBeUndefined();
   await rows.close();
   await kv.close();
 });

@@ -37,7 +37,7 @@ itRandom('loses no part that has a name while nodes crash and freeze', 3, async 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'holds are not asked for', seed: 1 },
-    { bug: 'roots are stored in any epoch', seed: 28 },
+    { bug: 'roots are stored in any epoch', seed: 32 },
   ])('$bug', async ({ bug, seed }) => {
     const found = await findPlantedBug(seed, async (random) => {
       const { brokenHoldsCount } = await simulate(random, 0, bug);

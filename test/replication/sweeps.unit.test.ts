@@ -4,6 +4,7 @@ import { afterEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
+import { ChangesUnderWay } from '../../src/replication/changes-under-way.js';
 import { OwnStore } from '../../src/replication/own-store.js';
 import { holdersOf, Sweeps } from '../../src/replication/sweeps.js';
 import type { SweptNode } from '../../src/replication/swept-node.js';
@@ -42,6 +43,7 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   };
   const sweeps = new Sweeps({
     ...{ map: cluster.mapAt('a'), behind, clock, random: seededRandom(1), nodeOf },
+    ...{ tombstones: cluster.tombstones, changes: new ChangesUnderWay() },
     clientNodes: async () => names.filter((name) => !cluster.down.has(name)),
   });
   let hash: BlobHash | undefined;

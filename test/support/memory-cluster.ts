@@ -19,6 +19,7 @@ import { NodeStores } from '../../src/replication/node-stores.js';
 import { OwnStore } from '../../src/replication/own-store.js';
 import type { Placement } from '../../src/replication/placement.js';
 import { ReplicatedStore } from '../../src/replication/replicated-store.js';
+import { Tombstones } from '../../src/replication/tombstones.js';
 import { seededRandom } from './random.js';
 
 export interface MemoryClusterOptions {
@@ -43,6 +44,9 @@ export class MemoryCluster {
   readonly stores = new Map<string, BlobStore>();
   readonly kv: LevelKv;
   readonly behind: BehindRows;
+  readonly tombstones: Tombstones;
+  /** False stands for a node of release 0.2.0 in the cluster. */
+  recordsDeletions = true;
   placement: Placement;
   /** Nodes that do not answer, though everybody believes that they are up. */
   readonly silent = new Set<string>();
@@ -63,6 +67,7 @@ export class MemoryCluster {
     this.placement = placement;
     this.kv = kv;
     this.behind = new BehindRows({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
+    this.tombstones = new Tombstones({ kv, map: this.mapAt(''), random: seededRandom(1) });
     this.#clock = clock;
     for (const name of names) this.stores.set(name, openStore());
   }
@@ -82,6 +87,7 @@ export class MemoryCluster {
       map: this.mapAt(self),
       nodes: new NodeStores({ of, clock: this.#clock }),
       behind: this.behind,
+      tombstones: this.tombstones,
       clock: this.#clock,
     });
   }
@@ -93,7 +99,7 @@ export class MemoryCluster {
   ): MoveParts {
     const map = this.mapAt(self);
     return {
-      ...{ map, behind: this.behind, clock: this.#clock, random: seededRandom(1) },
+      ...{ map, behind: this.behind, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },
       own: new OwnStore({ store: this.stores.get(self)!, map, clock: this.#clock, onSweepLost: async () => {} }),
       nodes: new NodeStores({ of: (nodeId) => this.stores.get(nodeId)!, clock: this.#clock }),
       replicated: this.storeAt(self),
@@ -120,9 +126,17 @@ export class MemoryCluster {
       },
       isUp: (nodeId) => !this.down.has(nodeId),
       takesWrites: (nodeId) => !this.down.has(nodeId) && !this.inMaintenance.has(nodeId),
+      absenceOf: (nodeId) => {
+        if (!this.names.includes(nodeId)) return 'gone';
+        if (this.down.has(nodeId)) return 'offline';
+        return this.inMaintenance.has(nodeId) ? 'in maintenance' : undefined;
+      },
       isBehind: (nodeId, group) => this.#behind.has(`${nodeId}/${group}`),
       get withOldBlobs() {
         return [...cluster.withOldBlobs];
+      },
+      get recordsDeletions() {
+        return cluster.recordsDeletions;
       },
       revision: 0,
       placementRevision: 0,

@@ -19,7 +19,7 @@ import { pinRoots } from '../../src/pin/pin-roots.js';
 import { Pins } from '../../src/pin/pins.js';
 import { BehindRows, behindPrefix } from '../../src/replication/behind-rows.js';
 import { FollowedMap } from '../../src/replication/followed-map.js';
-import { noteStore } from '../../src/replication/lost-store.js';
+import { loseStore, noteStore } from '../../src/replication/lost-store.js';
 import { Mover } from '../../src/replication/mover.js';
 import { NodeStores } from '../../src/replication/node-stores.js';
 import { OwnStore } from '../../src/replication/own-store.js';
@@ -27,8 +27,10 @@ import { groupOf, placementKey } from '../../src/replication/placement.js';
 import type { DataNode } from '../../src/replication/placement-aims.js';
 import { PlacementKeeper } from '../../src/replication/placement-keeper.js';
 import { ReplicatedStore } from '../../src/replication/replicated-store.js';
+import { type GenerationRecord, StoreGeneration } from '../../src/replication/store-generation.js';
 import { holdersOf, Sweeps } from '../../src/replication/sweeps.js';
 import type { SweptNode } from '../../src/replication/swept-node.js';
+import { Tombstones } from '../../src/replication/tombstones.js';
 import { NeededBlobs } from '../../src/retain/needed-blobs.js';
 import { PartHolds, shareHolds } from '../../src/retain/part-holds.js';
 import { PromisingStore } from '../../src/retain/promising-store.js';
@@ -55,6 +57,10 @@ interface Machine {
   store: BlobStore;
   /** How often it got a new one. */
   storeTurn: number;
+  /** The file in its data directory. */
+  generation: GenerationRecord | undefined;
+  /** Its process writes nothing more while it is closed. */
+  isKilled: boolean;
   /** Others cannot reach it, nor it them. */
   isSilent: boolean;
   /** Until then it does nothing, like a process that was stopped. What others ask of it meanwhile it does afterwards. */
@@ -74,6 +80,7 @@ export interface SimulatedNode {
   readonly pins: Pins;
   readonly own: OwnStore;
   readonly map: FollowedMap;
+  readonly mover: Mover;
   close(): Promise<void>;
 }
 
@@ -98,6 +105,9 @@ export class SimulatedCluster {
   isOver = false;
   /** While things happen to the nodes, the metadata fail now and then, too. */
   #isTroubled = false;
+  #addedCount = 0;
+  /** How often a node has noticed that its store had gone back. */
+  rollbacksCount = 0;
   readonly agreesOnOrders = true;
   readonly errors: unknown[] = [];
 
@@ -112,12 +122,13 @@ export class SimulatedCluster {
 
   async open(count: number): Promise<void> {
     this.#kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'meta');
-    for (let i = 0; i < count; i++) await this.#add(`n${i}`);
+    for (let i = 0; i < count; i++) await this.#add();
     await this.until('a placement', () => this.anyNode().map.placement.bits > 0);
     if (process.env.LOG) console.error(this.clock.now() % 1e8, 'placed');
   }
 
-  async #add(name: string): Promise<void> {
+  async #add(): Promise<void> {
+    const name = `n${this.#addedCount++}`;
     const machine: Machine = {
       ...{
         name,
@@ -128,7 +139,7 @@ export class SimulatedCluster {
         use: 'open',
         node: undefined,
       },
-      ...{ thawed: Promise.resolve(), isFrozen: false },
+      ...{ thawed: Promise.resolve(), isFrozen: false, generation: undefined, isKilled: false },
     };
     this.machines.set(name, machine);
     await this.#start(machine);
@@ -152,6 +163,18 @@ export class SimulatedCluster {
       if (!(error instanceof CairnError)) this.errors.push(error);
     };
     await noteStore(kv, self, `${machine.storeTurn}`);
+    machine.isKilled = false;
+    const generation = await StoreGeneration.open({
+      ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId: `${machine.storeTurn}` },
+      file: {
+        read: async () => machine.generation,
+        async write(record) {
+          if (machine.isKilled) throw new CairnError('unavailable', 'the process is gone');
+          machine.generation = record;
+        },
+      },
+      onRolledBack: () => this.rollbacksCount++,
+    });
     const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed });
     const map = new FollowedMap({
       self,
@@ -187,9 +210,11 @@ export class SimulatedCluster {
         return work();
       }),
     });
-    const replicated = new ReplicatedStore({ map, nodes, behind, clock });
+    const tombstones = new Tombstones({ kv, map, random: this.#random });
+    const replicated = new ReplicatedStore({ map, nodes, behind, tombstones, clock });
     const mover = new Mover({
-      ...{ map, nodes, own, behind, clock, kv, replicated, onFailed },
+      ...{ map, nodes, own, behind, tombstones, clock, kv, replicated, onFailed },
+      needsComparison: generation.needsComparison,
       random: this.#random,
       pace: async () => {},
       places: new Places(limits.copiesAtOnceCountMax),
@@ -226,7 +251,7 @@ export class SimulatedCluster {
     });
     const random = this.#random;
     const sweeps = new Sweeps({
-      ...{ map, behind, clock, random },
+      ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
       clientNodes: async () =>
         [...this.machines.values()]
           .filter(({ isOnline }) => isOnline && this.#bug !== 'holds are not asked for')
@@ -249,15 +274,18 @@ export class SimulatedCluster {
       pins: new Pins({ store: replicated, retention: retaining, kv, clock }),
       own,
       map,
+      mover,
       async close() {
         await keeper.close();
         await mover.close();
         await retaining.close();
+        await generation.close(mover.isCompared);
         map.close();
         await rows.close();
       },
     };
     mover.start();
+    generation.start({ changesCount: () => own.changesCount, isReplica: () => true });
     keeper.look();
   }
 
@@ -362,7 +390,7 @@ export class SimulatedCluster {
     for (let round = 0; round < rounds; round++) {
       await sleep(this.clock, this.#random.between(100, 3000));
       const machine = this.#random.pick([...this.machines.values()].filter(({ use }) => use === 'open'));
-      const what = this.#random.below(7);
+      const what = this.#random.below(11);
       if (process.env.LOG) console.error(this.clock.now() % 1e8, 'nemesis', what, machine.name);
       if (what === 0) {
         machine.isSilent = true;
@@ -390,7 +418,7 @@ export class SimulatedCluster {
         machine.isFrozen = false;
         thaw();
       } else if (what === 3 && this.machines.size < 7) {
-        await this.#add(`n${this.machines.size}`);
+        await this.#add();
       } else if (what === 4) {
         // Its disk is lost, and another machine comes in its place.
         await this.settled();
@@ -399,16 +427,87 @@ export class SimulatedCluster {
         machine.use = 'lost';
         machine.store = new MemoryStore();
         this.#nodesChanged();
-        await this.#add(`n${this.machines.size}`);
+        await this.#add();
         await this.settled();
       } else if (what === 6) {
         await this.settled();
         await this.loseDisk(machine.name);
         await this.settled();
+      } else if (what >= 7) {
+        await this.settled();
+        if (what === 7) await this.#goBack(machine);
+        else if (what === 8) await this.#drain(machine);
+        else await this.#remove(machine, what === 9 ? 'forget' : 'replace');
+        await this.settled();
       }
     }
     this.#isTroubled = false;
     this.isOver = true;
+  }
+
+  /** Puts back a copy of a machine's store, which another machine may have been away since. */
+  async #goBack(machine: Machine): Promise<void> {
+    const random = this.#random;
+    const others = [...this.machines.values()].filter((other) => other !== machine && other.use === 'open');
+    const away = random.chance(0.5) ? random.pick(others) : undefined;
+    const isStopped = random.chance(0.3);
+    if (isStopped) await this.#stop(machine);
+    const putBack = await this.snapshot(machine.name);
+    if (isStopped) await this.#start(machine);
+    if (away !== undefined) away.isSilent = true;
+    const isNoticed = random.chance(0.5);
+    await sleep(this.clock, isNoticed ? 10_000 : 300);
+    await putBack();
+    if (away === undefined) return;
+    away.isSilent = false;
+    if (isNoticed) return;
+    // A blob that both machines have is kept, although it may have been deleted in that moment.
+    await sleep(this.clock, 5000);
+    for (const blob of this.#blobs) if (blob.state === 'absent') blob.state = 'unknown';
+  }
+
+  /** Copies a machine's data directory. The function kills the node, and starts it again with the copy. */
+  async snapshot(name: string): Promise<() => Promise<void>> {
+    const machine = this.machines.get(name)!;
+    const { generation, store } = machine;
+    const copy = new MemoryStore();
+    for (const digest of await store.list({ limit: 1000 })) {
+      const [[bytes], [kept]] = await Promise.all([
+        readEach(store, [digest]),
+        store.stat([digest.hash], { kept: true }),
+      ]);
+      if (bytes !== undefined) await copy.write(bytes, { part: kept === undefined || undefined });
+    }
+    return async () => {
+      machine.isKilled = true;
+      await this.#stop(machine);
+      Object.assign(machine, { store: copy, generation });
+      await this.#start(machine);
+    };
+  }
+
+  /** Has a machine hand off its blobs for a while, also where no other can take them. */
+  async #drain(machine: Machine): Promise<void> {
+    machine.use = 'draining';
+    this.#nodesChanged();
+    await sleep(this.clock, this.#random.between(100, 20_000));
+    machine.use = 'open';
+    this.#nodesChanged();
+  }
+
+  /** Takes a machine out of the cluster. It comes back later: with its blobs if it was forgotten, else with an empty disk. */
+  async #remove(machine: Machine, command: 'forget' | 'replace'): Promise<void> {
+    await this.#stop(machine);
+    if (command === 'replace') {
+      await loseStore(this.#kv, machine.name);
+      Object.assign(machine, { store: new MemoryStore(), storeTurn: machine.storeTurn + 1, generation: undefined });
+    }
+    this.machines.delete(machine.name);
+    this.#nodesChanged();
+    await sleep(this.clock, this.#random.between(100, 20_000));
+    await this.#start(machine);
+    this.machines.set(machine.name, machine);
+    this.#nodesChanged();
   }
 
   /** A machine loses its disk, and comes back with an empty one. */
@@ -417,6 +516,7 @@ export class SimulatedCluster {
     await this.#stop(machine);
     machine.store = new MemoryStore();
     machine.storeTurn++;
+    machine.generation = undefined;
     await sleep(this.clock, this.#random.between(100, 10_000));
     await this.#start(machine);
   }
@@ -436,6 +536,8 @@ export class SimulatedCluster {
     await this.until('every blob to be in its place', async () => {
       const { map } = this.anyNode();
       const nodes = [...this.machines.values()].filter(({ use }) => use === 'open').map(({ name }) => name);
+      if ([...this.machines.values()].some(({ node }) => node?.mover.isCompared === false)) return false;
+      if (map.reports.length > 0) return false;
       return map.placement.groups.every(
         ({ replicas, joining, leaving }, group) =>
           replicas.length === copies &&
@@ -453,6 +555,9 @@ export class SimulatedCluster {
   }
 
   async check(): Promise<void> {
+    // A node that has just come back has yet to report the blobs that it has of other partitions.
+    await sleep(this.clock, 5000);
+    await this.settled();
     const { map } = this.anyNode();
     for (const blob of this.#blobs) {
       const { digest, state } = blob;

@@ -93,6 +93,7 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
     getClusterInfo: 'read',
     getNodeHealth: 'read',
     checkStop: 'read',
+    locateReplicas: 'read',
   }),
   ...service(EventService, {
     syncEvents: 'write',

@@ -2,10 +2,17 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../base/clock.js';
+import { type BlobHash, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { refuseWhenCanceled } from '../../base/interruptible.js';
 import { limits } from '../../base/limits.js';
-import { type Cluster, type ClusterHealthSource, type NodeState, nodeRoles } from '../../cluster/cluster.js';
+import {
+  type Cluster,
+  type ClusterHealthSource,
+  type LocatedReplica,
+  type NodeState,
+  nodeRoles,
+} from '../../cluster/cluster.js';
 import type { ClusterMember, KnownNode } from '../../cluster/cluster-member.js';
 import { type Nodes, noNode } from '../../cluster/nodes.js';
 import {
@@ -14,7 +21,9 @@ import {
   type ListNodesRequest,
   NodeOrder,
   type RegisterNodeRequest,
+  ReplicaRole,
 } from '../../gen/cairn/v1/cluster_service_pb.js';
+import { refuseTooMany } from './blobs/missing-digests.js';
 import { toConditionMessage, toHealthMessage } from './health-messages.js';
 import { fromRoleMessage, fromStatsMessage, fromStatusMessage, toNodeMessage } from './node-messages.js';
 import { shortPageCount } from './page-count.js';
@@ -35,6 +44,8 @@ export interface ClusterParts {
   groupsBehind(): number;
   /** Grows whenever blobs belong to other nodes than before; 0 where each keeps its own. */
   placementEpoch(): number;
+  /** One list for each hash, in order. */
+  locate(hashes: readonly BlobHash[]): Promise<LocatedReplica[][]>;
 }
 
 export interface ClusterServiceParts extends ClusterParts {
@@ -61,6 +72,11 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
     },
     heartbeat: (request) => heartbeat(parts, request),
     watchNodes: (_request, { signal }) => watchNodes(parts, signal),
+    async locateReplicas({ hashes }) {
+      refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+      const located = await parts.locate(hashes.map(toHash));
+      return { blobs: located.map((replicas) => ({ replicas: replicas.map(toReplicaMessage) })) };
+    },
     async getClusterInfo() {
       const [info, health] = await Promise.all([parts.cluster.info(), parts.health.report()]);
       const sum = (of: (node: (typeof info.nodes)[number]) => number) =>
@@ -86,6 +102,11 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
       return { nodeId, obstacles: await parts.health.stopObstacles(nodeId) };
     },
   };
+}
+
+function toReplicaMessage({ nodeId, role, isPresent }: LocatedReplica) {
+  const message = { nodeId, role: ReplicaRole[role.toUpperCase() as Uppercase<typeof role>] };
+  return isPresent === undefined ? message : { ...message, present: isPresent };
 }
 
 function descriptionIn({ nodeId, address, roles, zone, capacityBytes, capabilities }: RegisterNodeRequest) {

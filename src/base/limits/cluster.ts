@@ -45,6 +45,8 @@ export const clusterLimits = {
   ownChangeMillisecondsMax: 5000,
   /** A node's capacity is written anew when it has changed by more than so many hundredths of it. */
   capacityChangePercentMin: 10,
+  /** Pause between checks of a command that waits for a drain. */
+  drainCheckMilliseconds: 1000,
   /** Copies of a blob. */
   replicasCountMax: 9,
   /** Characters of a node's name, zone or address, and how many capabilities it may name. */

@@ -22,6 +22,11 @@ export const replicationLimits = {
   groupsMovedAtOnceCountMax: 8,
   moveRetryMilliseconds: { first: 500, most: 5000 },
   roomRetryMilliseconds: { first: 2000, most: 30_000 },
+  /** How soon a throttled move notices another rate. */
+  paceCheckMilliseconds: 1000,
+  /** Pause between checks whether the store has damaged copies, and before a node tries again those that no replica could repair. */
+  damageCheckMilliseconds: 1000,
+  damageRetryMilliseconds: { first: 5000, most: 600_000 },
   /** Pauses between changes of the placement, and between looks whether one is due. */
   placementStepMilliseconds: 50,
   placementLookMilliseconds: 1000,
@@ -33,6 +38,15 @@ export const replicationLimits = {
   /** A node compares each of its groups with the others' about as often, and looks at one at least in so much time. */
   groupCheckMilliseconds: 7 * 24 * 3600 * 1000,
   groupCheckPauseMillisecondsMax: 3600 * 1000,
+  /**
+   * Tombstones of each kind that each of the 256 shards keeps, and how many while a node is stale in the shard's partition. Multiples
+   * of 4.
+   */
+  tombstonesPerShardCount: { usually: 1024, whileStale: 16_384 },
+  tombstonesReadAtOnceCountMax: 64,
+  /** Pause between increments of a store's generation while the store changes, and how long a node that stops tries the last one. */
+  generationMilliseconds: 1000,
+  generationCloseMillisecondsMax: 1000,
   /** Pause between looks for blobs that a node has from before it joined, and that belong to others. */
   strayLookMilliseconds: 60_000,
   /**

@@ -57,6 +57,13 @@ export interface RecoveredChunks {
   readonly lost_chunks: readonly string[];
 }
 
+/** How far blobs are with moving between the nodes of a cluster. The counts are estimates. */
+export interface RebalanceStatus {
+  readonly status: 'idle' | 'running' | 'completed';
+  readonly migrated_chunks: number;
+  readonly total_chunks: number;
+}
+
 interface OpenedFile extends OpenedDownload {
   readonly manifest: NamedManifest | undefined;
 }
@@ -175,6 +182,28 @@ export class FileClient extends BasicFileClient<ResumableSession> {
       task = await this.#caller.data(json(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }
     return task;
+  }
+
+  /** Starts to count the moves that are due, and limits their rate until they are done. Needs the admin role. */
+  startRebalance({
+    bytesPerSecond,
+    signal,
+  }: {
+    readonly bytesPerSecond?: number | undefined;
+    readonly signal?: AbortSignal | undefined;
+  } = {}): Promise<RebalanceStatus> {
+    const request = jsonBody({ strategy: 'balance_by_capacity', max_migration_rate: bytesPerSecond });
+    return this.#caller.data({
+      method: 'POST',
+      path: '/api/v1/rebalance/start',
+      isIdempotent: true,
+      signal,
+      ...request,
+    });
+  }
+
+  rebalanceStatus(signal?: AbortSignal): Promise<RebalanceStatus> {
+    return this.#caller.data(json('/api/v1/rebalance/status', signal));
   }
 
   /**

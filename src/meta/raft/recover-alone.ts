@@ -9,7 +9,9 @@ import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../log/file-system.js';
 import { votersOnly } from '../../raft/configuration.js';
 import { nobody } from '../../raft/node-id.js';
-import { type Group, type Member, newestVersion, refuseNewer } from './group.js';
+import type { Txn } from '../kv.js';
+import { encodeCommand } from './command-codec.js';
+import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { KvStateMachine } from './kv-state-machine.js';
 import { readNodeFile } from './node-file.js';
 import { RaftLogStore } from './raft-log-store.js';
@@ -21,6 +23,8 @@ export interface RecoverParts {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
+  /** What is to change in the metadata because this member is lost. Applying it twice must do no harm. */
+  readonly txnFor?: (lost: Member) => Txn;
 }
 
 export interface Recovered {
@@ -32,7 +36,8 @@ export interface Recovered {
 }
 
 /** Throws `not_found` if the directory holds no node of a group. May be called again after a failure. */
-export async function recoverAlone({ directory, fs, clock, random }: RecoverParts): Promise<Recovered> {
+export async function recoverAlone(parts: RecoverParts): Promise<Recovered> {
+  const { directory, fs, clock, random, txnFor } = parts;
   const identity = await readNodeFile(fs, directory);
   if (identity?.hasBegun !== true) throw new CairnError('not_found', `${directory} holds no node of a group`);
   const shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
@@ -56,6 +61,19 @@ export async function recoverAlone({ directory, fs, clock, random }: RecoverPart
       const { members } = machine.group;
       const self = members.find(({ id }) => id === identity.id);
       if (self === undefined) throw new CairnError('failed_precondition', `${identity.name} is no member of its group`);
+      const lost = members.filter(({ id }) => id !== identity.id);
+      const commands =
+        txnFor === undefined ? [] : lost.map((member) => encodeCommand({ kind: 'txn', txn: txnFor(member) }));
+      const last = machine.group;
+      await machine.applyAll(
+        commands.map((data, at) => ({
+          index: last.index + 1 + at,
+          term: last.term,
+          kind: 'command',
+          version: firstVersion,
+          data,
+        })),
+      );
       const group: Group = {
         ...machine.group,
         configuration: votersOnly([identity.id]),
@@ -66,7 +84,7 @@ export async function recoverAlone({ directory, fs, clock, random }: RecoverPart
       const { index, term } = group;
       const hardState = { term: Math.max(term, stored.hardState.term), vote: nobody, commit: index };
       await store.begin({ hardState, base: { index, term }, entries: [] });
-      return { self, lost: members.filter(({ id }) => id !== identity.id), index };
+      return { self, lost, index };
     } finally {
       await machine.close();
     }

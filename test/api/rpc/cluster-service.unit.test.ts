@@ -45,6 +45,7 @@ beforeEach(async () => {
     replicas: () => 3,
     groupsBehind: () => 2,
     placementEpoch: () => 5,
+    locate: async () => [],
   };
   server = await startRpcServer({ cluster: parts });
   transport = openNodeTransport(server.baseUrl);

@@ -328,7 +328,7 @@ function recoveryData(task: RecoveryTask): Static<typeof recoveryTask> {
 
 function rebalanceData(info: RebalanceInfo): Static<typeof rebalance> {
   const { state, migratedChunks, totalChunks, startedAt, estimatedCompletion } = info;
-  const share = totalChunks === 0 ? 1 : migratedChunks / totalChunks;
+  const share = totalChunks === 0 ? Number(state === 'completed') : migratedChunks / totalChunks;
   return {
     status: state,
     progress: state === 'idle' ? 0 : 100 * share,

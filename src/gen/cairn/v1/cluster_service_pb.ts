@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/cluster_service.proto.
  */
 export const file_cairn_v1_cluster_service: GenFile = /*@__PURE__*/
-  fileDesc("Ch5jYWlybi92MS9jbHVzdGVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIqcBCglOb2RlU3RhdHMSFgoOYWN0aXZlX3N0cmVhbXMYASABKA0SGQoRY29ubmVjdGVkX2NsaWVudHMYAiABKA0SEQoJY3B1X3VzYWdlGAMgASgBEhQKDG1lbW9yeV91c2FnZRgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBISCgp1c2VkX2J5dGVzGAYgASgEEhIKCmJsb2JfY291bnQYByABKAQijgIKBE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkSJAoGc3RhdHVzGAcgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIOCgZvbmxpbmUYCCABKAgSEAoIc2luY2VfbXMYCSABKAMSIgoFc3RhdHMYCiABKAsyEy5jYWlybi52MS5Ob2RlU3RhdHMSGQoRbGFzdF9oZWFydGJlYXRfbXMYCyABKAMilgEKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkiNQoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USHQoFbm9kZXMYASADKAsyDi5jYWlybi52MS5Ob2RlIigKFURlcmVnaXN0ZXJOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIhgKFkRlcmVnaXN0ZXJOb2RlUmVzcG9uc2UiIQoOR2V0Tm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSIvCg9HZXROb2RlUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiuQEKEExpc3ROb2Rlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSIAoEcm9sZRgDIAEoDjISLmNhaXJuLnYxLk5vZGVSb2xlEiQKBnN0YXR1cxgEIAEoDjIULmNhaXJuLnYxLk5vZGVTdGF0dXMSDAoEem9uZRgFIAEoCRISCgpvbmx5X2FsaXZlGAYgASgIEhQKDHN0ZXdhcmRfdHVybhgHIAEoBCJgChFMaXN0Tm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgFIlAKF1VwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSJAoGc3RhdHVzGAIgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cyI4ChhVcGRhdGVOb2RlU3RhdHVzUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiXQoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEiIKBXN0YXRzGAIgASgLMhMuY2Fpcm4udjEuTm9kZVN0YXRzEhQKDHN0ZXdhcmRfdHVybhgDIAEoBCJ+ChFIZWFydGJlYXRSZXNwb25zZRIWCg5zZXJ2ZXJfdGltZV9tcxgBIAEoAxITCgtpbnRlcnZhbF9tcxgCIAEoAxIXCg9wbGFjZW1lbnRfZXBvY2gYAyABKAQSIwoGb3JkZXJzGAQgAygOMhMuY2Fpcm4udjEuTm9kZU9yZGVyIhMKEVdhdGNoTm9kZXNSZXF1ZXN0Ik0KEldhdGNoTm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSGAoQcmVtb3ZlZF9ub2RlX2lkcxgCIAMoCSIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiqgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USFAoMY2x1c3Rlcl9uYW1lGAEgASgJEhMKC3RvdGFsX25vZGVzGAIgASgFEhQKDG9ubGluZV9ub2RlcxgDIAEoBRIUCgxtYXN0ZXJfbm9kZXMYBCABKAUSEgoKZGF0YV9ub2RlcxgFIAEoBRIWCg5jYXBhY2l0eV9ieXRlcxgGIAEoBBISCgp1c2VkX2J5dGVzGAcgASgEEhAKCHJlcGxpY2FzGAggASgFEg8KB2hlYWx0aHkYCSABKAgSFwoPc3Rld2FyZF9ub2RlX2lkGAogASgJEhUKDWdyb3Vwc19iZWhpbmQYCyABKAUSJgoGaGVhbHRoGAwgASgLMhYuY2Fpcm4udjEuSGVhbHRoUmVwb3J0IoABCglDb25kaXRpb24SDAoEcGFydBgBIAEoCRIMCgRjb2RlGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSDgoGYWR2aWNlGAUgASgJEg8KB25vZGVfaWQYBiABKAkSFgoOcmVmdXNlc193cml0ZXMYByABKAgipgEKDEhlYWx0aFJlcG9ydBINCgVzdGF0ZRgBIAEoCRIwCgVwYXJ0cxgCIAMoCzIhLmNhaXJuLnYxLkhlYWx0aFJlcG9ydC5QYXJ0c0VudHJ5EicKCmNvbmRpdGlvbnMYAyADKAsyEy5jYWlybi52MS5Db25kaXRpb24aLAoKUGFydHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIhYKFEdldE5vZGVIZWFsdGhSZXF1ZXN0IkAKFUdldE5vZGVIZWFsdGhSZXNwb25zZRInCgpjb25kaXRpb25zGAEgAygLMhMuY2Fpcm4udjEuQ29uZGl0aW9uIiMKEENoZWNrU3RvcFJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSI3ChFDaGVja1N0b3BSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW9ic3RhY2xlcxgCIAMoCSpPCghOb2RlUm9sZRIZChVOT0RFX1JPTEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1JPTEVfTUFTVEVSEAESEgoOTk9ERV9ST0xFX0RBVEEQAiqqAQoKTm9kZVN0YXR1cxIbChdOT0RFX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKEk5PREVfU1RBVFVTX09OTElORRABEhcKE05PREVfU1RBVFVTX1NVU1BFQ1QQAhIXChNOT0RFX1NUQVRVU19PRkZMSU5FEAMSGwoXTk9ERV9TVEFUVVNfTUFJTlRFTkFOQ0UQBBIYChROT0RFX1NUQVRVU19EUkFJTklORxAFKlsKCU5vZGVPcmRlchIaChZOT0RFX09SREVSX1VOU1BFQ0lGSUVEEAASHAoYTk9ERV9PUkRFUl9SRUZVU0VfV1JJVEVTEAESFAoQTk9ERV9PUkRFUl9EUkFJThACMpMGCg5DbHVzdGVyU2VydmljZRJNCgxSZWdpc3Rlck5vZGUSHS5jYWlybi52MS5SZWdpc3Rlck5vZGVSZXF1ZXN0Gh4uY2Fpcm4udjEuUmVnaXN0ZXJOb2RlUmVzcG9uc2USUwoORGVyZWdpc3Rlck5vZGUSHy5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlcXVlc3QaIC5jYWlybi52MS5EZXJlZ2lzdGVyTm9kZVJlc3BvbnNlEj4KB0dldE5vZGUSGC5jYWlybi52MS5HZXROb2RlUmVxdWVzdBoZLmNhaXJuLnYxLkdldE5vZGVSZXNwb25zZRJECglMaXN0Tm9kZXMSGi5jYWlybi52MS5MaXN0Tm9kZXNSZXF1ZXN0GhsuY2Fpcm4udjEuTGlzdE5vZGVzUmVzcG9uc2USWQoQVXBkYXRlTm9kZVN0YXR1cxIhLmNhaXJuLnYxLlVwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0GiIuY2Fpcm4udjEuVXBkYXRlTm9kZVN0YXR1c1Jlc3BvbnNlEkQKCUhlYXJ0YmVhdBIaLmNhaXJuLnYxLkhlYXJ0YmVhdFJlcXVlc3QaGy5jYWlybi52MS5IZWFydGJlYXRSZXNwb25zZRJJCgpXYXRjaE5vZGVzEhsuY2Fpcm4udjEuV2F0Y2hOb2Rlc1JlcXVlc3QaHC5jYWlybi52MS5XYXRjaE5vZGVzUmVzcG9uc2UwARJTCg5HZXRDbHVzdGVySW5mbxIfLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVxdWVzdBogLmNhaXJuLnYxLkdldENsdXN0ZXJJbmZvUmVzcG9uc2USUAoNR2V0Tm9kZUhlYWx0aBIeLmNhaXJuLnYxLkdldE5vZGVIZWFsdGhSZXF1ZXN0Gh8uY2Fpcm4udjEuR2V0Tm9kZUhlYWx0aFJlc3BvbnNlEkQKCUNoZWNrU3RvcBIaLmNhaXJuLnYxLkNoZWNrU3RvcFJlcXVlc3QaGy5jYWlybi52MS5DaGVja1N0b3BSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
+  fileDesc("Ch5jYWlybi92MS9jbHVzdGVyX3NlcnZpY2UucHJvdG8SCGNhaXJuLnYxIqcBCglOb2RlU3RhdHMSFgoOYWN0aXZlX3N0cmVhbXMYASABKA0SGQoRY29ubmVjdGVkX2NsaWVudHMYAiABKA0SEQoJY3B1X3VzYWdlGAMgASgBEhQKDG1lbW9yeV91c2FnZRgEIAEoARIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBISCgp1c2VkX2J5dGVzGAYgASgEEhIKCmJsb2JfY291bnQYByABKAQijgIKBE5vZGUSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkSJAoGc3RhdHVzGAcgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cxIOCgZvbmxpbmUYCCABKAgSEAoIc2luY2VfbXMYCSABKAMSIgoFc3RhdHMYCiABKAsyEy5jYWlybi52MS5Ob2RlU3RhdHMSGQoRbGFzdF9oZWFydGJlYXRfbXMYCyABKAMilgEKE1JlZ2lzdGVyTm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEiEKBXJvbGVzGAMgAygOMhIuY2Fpcm4udjEuTm9kZVJvbGUSDAoEem9uZRgEIAEoCRIWCg5jYXBhY2l0eV9ieXRlcxgFIAEoBBIUCgxjYXBhYmlsaXRpZXMYBiADKAkiNQoUUmVnaXN0ZXJOb2RlUmVzcG9uc2USHQoFbm9kZXMYASADKAsyDi5jYWlybi52MS5Ob2RlIigKFURlcmVnaXN0ZXJOb2RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJIhgKFkRlcmVnaXN0ZXJOb2RlUmVzcG9uc2UiIQoOR2V0Tm9kZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSIvCg9HZXROb2RlUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiuQEKEExpc3ROb2Rlc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSIAoEcm9sZRgDIAEoDjISLmNhaXJuLnYxLk5vZGVSb2xlEiQKBnN0YXR1cxgEIAEoDjIULmNhaXJuLnYxLk5vZGVTdGF0dXMSDAoEem9uZRgFIAEoCRISCgpvbmx5X2FsaXZlGAYgASgIEhQKDHN0ZXdhcmRfdHVybhgHIAEoBCJgChFMaXN0Tm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhMKC3RvdGFsX2NvdW50GAMgASgFIlAKF1VwZGF0ZU5vZGVTdGF0dXNSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSJAoGc3RhdHVzGAIgASgOMhQuY2Fpcm4udjEuTm9kZVN0YXR1cyI4ChhVcGRhdGVOb2RlU3RhdHVzUmVzcG9uc2USHAoEbm9kZRgBIAEoCzIOLmNhaXJuLnYxLk5vZGUiXQoQSGVhcnRiZWF0UmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEiIKBXN0YXRzGAIgASgLMhMuY2Fpcm4udjEuTm9kZVN0YXRzEhQKDHN0ZXdhcmRfdHVybhgDIAEoBCJ+ChFIZWFydGJlYXRSZXNwb25zZRIWCg5zZXJ2ZXJfdGltZV9tcxgBIAEoAxITCgtpbnRlcnZhbF9tcxgCIAEoAxIXCg9wbGFjZW1lbnRfZXBvY2gYAyABKAQSIwoGb3JkZXJzGAQgAygOMhMuY2Fpcm4udjEuTm9kZU9yZGVyIhMKEVdhdGNoTm9kZXNSZXF1ZXN0Ik0KEldhdGNoTm9kZXNSZXNwb25zZRIdCgVub2RlcxgBIAMoCzIOLmNhaXJuLnYxLk5vZGUSGAoQcmVtb3ZlZF9ub2RlX2lkcxgCIAMoCSIXChVHZXRDbHVzdGVySW5mb1JlcXVlc3QiqgIKFkdldENsdXN0ZXJJbmZvUmVzcG9uc2USFAoMY2x1c3Rlcl9uYW1lGAEgASgJEhMKC3RvdGFsX25vZGVzGAIgASgFEhQKDG9ubGluZV9ub2RlcxgDIAEoBRIUCgxtYXN0ZXJfbm9kZXMYBCABKAUSEgoKZGF0YV9ub2RlcxgFIAEoBRIWCg5jYXBhY2l0eV9ieXRlcxgGIAEoBBISCgp1c2VkX2J5dGVzGAcgASgEEhAKCHJlcGxpY2FzGAggASgFEg8KB2hlYWx0aHkYCSABKAgSFwoPc3Rld2FyZF9ub2RlX2lkGAogASgJEhUKDWdyb3Vwc19iZWhpbmQYCyABKAUSJgoGaGVhbHRoGAwgASgLMhYuY2Fpcm4udjEuSGVhbHRoUmVwb3J0IoABCglDb25kaXRpb24SDAoEcGFydBgBIAEoCRIMCgRjb2RlGAIgASgJEg0KBXN0YXRlGAMgASgJEg8KB21lc3NhZ2UYBCABKAkSDgoGYWR2aWNlGAUgASgJEg8KB25vZGVfaWQYBiABKAkSFgoOcmVmdXNlc193cml0ZXMYByABKAgipgEKDEhlYWx0aFJlcG9ydBINCgVzdGF0ZRgBIAEoCRIwCgVwYXJ0cxgCIAMoCzIhLmNhaXJuLnYxLkhlYWx0aFJlcG9ydC5QYXJ0c0VudHJ5EicKCmNvbmRpdGlvbnMYAyADKAsyEy5jYWlybi52MS5Db25kaXRpb24aLAoKUGFydHNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIhYKFEdldE5vZGVIZWFsdGhSZXF1ZXN0IkAKFUdldE5vZGVIZWFsdGhSZXNwb25zZRInCgpjb25kaXRpb25zGAEgAygLMhMuY2Fpcm4udjEuQ29uZGl0aW9uIiMKEENoZWNrU3RvcFJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCSI3ChFDaGVja1N0b3BSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW9ic3RhY2xlcxgCIAMoCSInChVMb2NhdGVSZXBsaWNhc1JlcXVlc3QSDgoGaGFzaGVzGAEgAygMIj8KFkxvY2F0ZVJlcGxpY2FzUmVzcG9uc2USJQoFYmxvYnMYASADKAsyFi5jYWlybi52MS5CbG9iUmVwbGljYXMiMwoMQmxvYlJlcGxpY2FzEiMKCHJlcGxpY2FzGAEgAygLMhEuY2Fpcm4udjEuUmVwbGljYSJhCgdSZXBsaWNhEg8KB25vZGVfaWQYASABKAkSIwoEcm9sZRgCIAEoDjIVLmNhaXJuLnYxLlJlcGxpY2FSb2xlEhQKB3ByZXNlbnQYAyABKAhIAIgBAUIKCghfcHJlc2VudCpPCghOb2RlUm9sZRIZChVOT0RFX1JPTEVfVU5TUEVDSUZJRUQQABIUChBOT0RFX1JPTEVfTUFTVEVSEAESEgoOTk9ERV9ST0xFX0RBVEEQAiqqAQoKTm9kZVN0YXR1cxIbChdOT0RFX1NUQVRVU19VTlNQRUNJRklFRBAAEhYKEk5PREVfU1RBVFVTX09OTElORRABEhcKE05PREVfU1RBVFVTX1NVU1BFQ1QQAhIXChNOT0RFX1NUQVRVU19PRkZMSU5FEAMSGwoXTk9ERV9TVEFUVVNfTUFJTlRFTkFOQ0UQBBIYChROT0RFX1NUQVRVU19EUkFJTklORxAFKlsKCU5vZGVPcmRlchIaChZOT0RFX09SREVSX1VOU1BFQ0lGSUVEEAASHAoYTk9ERV9PUkRFUl9SRUZVU0VfV1JJVEVTEAESFAoQTk9ERV9PUkRFUl9EUkFJThACKpEBCgtSZXBsaWNhUm9sZRIcChhSRVBMSUNBX1JPTEVfVU5TUEVDSUZJRUQQABIYChRSRVBMSUNBX1JPTEVfQ1VSUkVOVBABEhYKElJFUExJQ0FfUk9MRV9TVEFMRRACEhgKFFJFUExJQ0FfUk9MRV9KT0lOSU5HEAMSGAoUUkVQTElDQV9ST0xFX0xFQVZJTkcQBDLoBgoOQ2x1c3RlclNlcnZpY2USTQoMUmVnaXN0ZXJOb2RlEh0uY2Fpcm4udjEuUmVnaXN0ZXJOb2RlUmVxdWVzdBoeLmNhaXJuLnYxLlJlZ2lzdGVyTm9kZVJlc3BvbnNlElMKDkRlcmVnaXN0ZXJOb2RlEh8uY2Fpcm4udjEuRGVyZWdpc3Rlck5vZGVSZXF1ZXN0GiAuY2Fpcm4udjEuRGVyZWdpc3Rlck5vZGVSZXNwb25zZRI+CgdHZXROb2RlEhguY2Fpcm4udjEuR2V0Tm9kZVJlcXVlc3QaGS5jYWlybi52MS5HZXROb2RlUmVzcG9uc2USRAoJTGlzdE5vZGVzEhouY2Fpcm4udjEuTGlzdE5vZGVzUmVxdWVzdBobLmNhaXJuLnYxLkxpc3ROb2Rlc1Jlc3BvbnNlElkKEFVwZGF0ZU5vZGVTdGF0dXMSIS5jYWlybi52MS5VcGRhdGVOb2RlU3RhdHVzUmVxdWVzdBoiLmNhaXJuLnYxLlVwZGF0ZU5vZGVTdGF0dXNSZXNwb25zZRJECglIZWFydGJlYXQSGi5jYWlybi52MS5IZWFydGJlYXRSZXF1ZXN0GhsuY2Fpcm4udjEuSGVhcnRiZWF0UmVzcG9uc2USSQoKV2F0Y2hOb2RlcxIbLmNhaXJuLnYxLldhdGNoTm9kZXNSZXF1ZXN0GhwuY2Fpcm4udjEuV2F0Y2hOb2Rlc1Jlc3BvbnNlMAESUwoOR2V0Q2x1c3RlckluZm8SHy5jYWlybi52MS5HZXRDbHVzdGVySW5mb1JlcXVlc3QaIC5jYWlybi52MS5HZXRDbHVzdGVySW5mb1Jlc3BvbnNlElAKDUdldE5vZGVIZWFsdGgSHi5jYWlybi52MS5HZXROb2RlSGVhbHRoUmVxdWVzdBofLmNhaXJuLnYxLkdldE5vZGVIZWFsdGhSZXNwb25zZRJECglDaGVja1N0b3ASGi5jYWlybi52MS5DaGVja1N0b3BSZXF1ZXN0GhsuY2Fpcm4udjEuQ2hlY2tTdG9wUmVzcG9uc2USUwoOTG9jYXRlUmVwbGljYXMSHy5jYWlybi52MS5Mb2NhdGVSZXBsaWNhc1JlcXVlc3QaIC5jYWlybi52MS5Mb2NhdGVSZXBsaWNhc1Jlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw");
 
 /**
  * What a node tells with each heartbeat.
@@ -763,6 +763,90 @@ export const CheckStopResponseSchema: GenMessage<CheckStopResponse> = /*@__PURE_
   messageDesc(file_cairn_v1_cluster_service, 23);
 
 /**
+ * @generated from message cairn.v1.LocateReplicasRequest
+ */
+export type LocateReplicasRequest = Message<"cairn.v1.LocateReplicasRequest"> & {
+  /**
+   * BLAKE3, 32 bytes each.
+   *
+   * @generated from field: repeated bytes hashes = 1;
+   */
+  hashes: Uint8Array[];
+};
+
+/**
+ * Describes the message cairn.v1.LocateReplicasRequest.
+ * Use `create(LocateReplicasRequestSchema)` to create a new message.
+ */
+export const LocateReplicasRequestSchema: GenMessage<LocateReplicasRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 24);
+
+/**
+ * @generated from message cairn.v1.LocateReplicasResponse
+ */
+export type LocateReplicasResponse = Message<"cairn.v1.LocateReplicasResponse"> & {
+  /**
+   * One for each hash, in order.
+   *
+   * @generated from field: repeated cairn.v1.BlobReplicas blobs = 1;
+   */
+  blobs: BlobReplicas[];
+};
+
+/**
+ * Describes the message cairn.v1.LocateReplicasResponse.
+ * Use `create(LocateReplicasResponseSchema)` to create a new message.
+ */
+export const LocateReplicasResponseSchema: GenMessage<LocateReplicasResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 25);
+
+/**
+ * @generated from message cairn.v1.BlobReplicas
+ */
+export type BlobReplicas = Message<"cairn.v1.BlobReplicas"> & {
+  /**
+   * @generated from field: repeated cairn.v1.Replica replicas = 1;
+   */
+  replicas: Replica[];
+};
+
+/**
+ * Describes the message cairn.v1.BlobReplicas.
+ * Use `create(BlobReplicasSchema)` to create a new message.
+ */
+export const BlobReplicasSchema: GenMessage<BlobReplicas> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 26);
+
+/**
+ * @generated from message cairn.v1.Replica
+ */
+export type Replica = Message<"cairn.v1.Replica"> & {
+  /**
+   * @generated from field: string node_id = 1;
+   */
+  nodeId: string;
+
+  /**
+   * @generated from field: cairn.v1.ReplicaRole role = 2;
+   */
+  role: ReplicaRole;
+
+  /**
+   * Whether the node has an undamaged copy, as far as it knows. Absent if the node did not respond.
+   *
+   * @generated from field: optional bool present = 3;
+   */
+  present?: boolean | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.Replica.
+ * Use `create(ReplicaSchema)` to create a new message.
+ */
+export const ReplicaSchema: GenMessage<Replica> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_cluster_service, 27);
+
+/**
  * @generated from enum cairn.v1.NodeRole
  */
 export enum NodeRole {
@@ -874,6 +958,50 @@ export const NodeOrderSchema: GenEnum<NodeOrder> = /*@__PURE__*/
   enumDesc(file_cairn_v1_cluster_service, 2);
 
 /**
+ * @generated from enum cairn.v1.ReplicaRole
+ */
+export enum ReplicaRole {
+  /**
+   * @generated from enum value: REPLICA_ROLE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * A replica that has missed nothing in the blob's partition.
+   *
+   * @generated from enum value: REPLICA_ROLE_CURRENT = 1;
+   */
+  CURRENT = 1,
+
+  /**
+   * A replica that has yet to catch up.
+   *
+   * @generated from enum value: REPLICA_ROLE_STALE = 2;
+   */
+  STALE = 2,
+
+  /**
+   * Is being backfilled to become a replica.
+   *
+   * @generated from enum value: REPLICA_ROLE_JOINING = 3;
+   */
+  JOINING = 3,
+
+  /**
+   * Hands the partition off.
+   *
+   * @generated from enum value: REPLICA_ROLE_LEAVING = 4;
+   */
+  LEAVING = 4,
+}
+
+/**
+ * Describes the enum cairn.v1.ReplicaRole.
+ */
+export const ReplicaRoleSchema: GenEnum<ReplicaRole> = /*@__PURE__*/
+  enumDesc(file_cairn_v1_cluster_service, 3);
+
+/**
  * The nodes of a cluster: which there are, and how each is. Any node answers for all. A server by itself is a cluster of one.
  *
  * @generated from service cairn.v1.ClusterService
@@ -979,6 +1107,16 @@ export const ClusterService: GenService<{
     methodKind: "unary";
     input: typeof CheckStopRequestSchema;
     output: typeof CheckStopResponseSchema;
+  },
+  /**
+   * Asks the nodes that should have these blobs whether they do. At most 4,096 blobs.
+   *
+   * @generated from rpc cairn.v1.ClusterService.LocateReplicas
+   */
+  locateReplicas: {
+    methodKind: "unary";
+    input: typeof LocateReplicasRequestSchema;
+    output: typeof LocateReplicasResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_cluster_service, 0);
