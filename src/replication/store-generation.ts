@@ -108,6 +108,7 @@ export class StoreGeneration {
   async #run(store: WatchedStore): Promise<void> {
     const { signal } = this.#stopping;
     let counted = 0;
+    this.#isReplica &&= store.isReplica();
     while (!signal.aborted) {
       const count = store.changesCount();
       const isNewReplica = !this.#isReplica && store.isReplica();

@@ -180,13 +180,14 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     await Promise.all(Array.from(writers, (settled) => settled(...which)));
   };
   // A replica that was forgotten and comes back is no newcomer: what only it has may have been deleted.
-  const hasOldBlobs = () => !generation?.isReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
+  const wasReplica = generation?.isReplica === true && settingsIn(rows) !== undefined;
+  const hasOldBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
   const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
     [...replicas, ...joining, ...leaving].includes(self),
   );
   // A node that has a place, and was known to have nothing from before, got what it has from the others.
   const isHolder =
-    !generation?.isReplica &&
+    !wasReplica &&
     (!hasPlace || hasOldBlobs()) &&
     (settingsIn(rows) === undefined || (await parts.store.list({ limit: 1 })).length > 0);
   const moveParts: MoveParts = {
