@@ -49,7 +49,7 @@ spec:
   replicas: 3
   # No member is ready without the others, so all have to start at once.
   podManagementPolicy: Parallel
-  # After an update, for one pod after the other: cairn cluster ok-to-stop cairn-0 && kubectl delete pod cairn-0
+  # After an update, for one pod after the other: cairn cluster ok-to-stop cairn-0 --wait 10m && kubectl delete pod cairn-0
   updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: cairn }

@@ -125,7 +125,7 @@ export class GenerationFence {
     };
     await waitWhile(() => others.some((other) => order.isLive(other) && !heartbeat.hears(other)));
     if (!(await isInDoubt())) return false;
-    await waitWhile(() => clock.monotonic() - probedAt < limits.bucketProbeMilliseconds);
+    await waitWhile(() => clock.monotonic() - probedAt < limits.bucketProbeResponseMilliseconds);
     return true;
   }
 
@@ -201,10 +201,13 @@ export class GenerationFence {
   /** At the end of a rebuild: makes this metadata the current one, and supersedes all others. */
   async takeOver(): Promise<void> {
     if (this.#parts.isOff) return;
+    const mustNotice = this.#isSuperseded && this.#others().length > 0;
     let name: string | undefined;
     while (name === undefined) name = await this.#generations.record(await this.#generations.compare());
     await this.#generations.store(name);
     await this.#compare();
     this.#isVerified = true;
+    // The running servers accept writes again by the time the rebuild ends.
+    if (mustNotice) await sleep(this.#parts.clock, 2 * limits.bucketBeatMilliseconds, this.#parts.signal);
   }
 }

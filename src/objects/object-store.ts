@@ -39,8 +39,8 @@ export interface ObjectStore {
   list(prefix: string): AsyncIterable<StoredObject>;
   /** It does not matter whether they exist. After a failure some may be deleted. */
   delete(names: readonly string[]): Promise<void>;
-  /** Aborts the unfinished uploads of large objects whose names begin so. With `isAbandoned`, only those that pass this test. */
-  deleteUnfinished(prefix: string, isAbandoned?: (name: string) => Promise<boolean>): Promise<void>;
+  /** Aborts the unfinished uploads of large objects whose names begin so. Spares those that are not abandoned. */
+  deleteUnfinished(prefix: string, isAbandoned: (name: string) => Promise<boolean>): Promise<void>;
   /** Ends calls under way with `unavailable`, like all later ones. */
   close(): Promise<void>;
 }

@@ -58,7 +58,7 @@ it('probes also when a command has ended the sessions in the copy before', () =>
     await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
     await command.close();
     const copy = await nodes.start({ ...maintained, kv });
-    await sleep(clock, 2 * limits.bucketProbeMilliseconds);
+    await sleep(clock, 2 * limits.bucketProbeResponseMilliseconds);
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
   }));
 

@@ -128,7 +128,7 @@ export function objectStoreSuite({ name, open }: ObjectStoreUnderTest): void {
         store.putLarge(`${folder}a`, 1, () => oneByte()),
         store.get(`${folder}a`),
         store.delete([`${folder}a`]),
-        store.deleteUnfinished(folder),
+        store.deleteUnfinished(folder, async () => true),
         namesIn(store, folder),
       ];
       expect(await Promise.all(calls.map(codeOf))).toEqual(calls.map(() => 'unavailable'));

@@ -138,5 +138,7 @@ describeWith('with certificates of OpenSSL', 'openssl', findProgram('openssl'), 
       cluster.ports = ports;
       await Promise.all([0, 1, 2].map((at) => cluster.start(at)));
       await cluster.expectWhole('second');
+      for (const [, path] of pods.matchAll(/httpGet: \{ path: (\S+),/g)) await ask(cluster.urlOf(0) + path);
+      expect(await cluster.cairn(0, 'cluster', 'ok-to-stop', 'cairn-0', '--wait', '2m')).toMatchObject({ code: 0 });
     }));
 });

@@ -29,7 +29,7 @@ export const bucketLimits = {
   bucketRenewalMilliseconds: 1000,
   /** How often a server looks for a probe in the bucket, and how long the server that has stored one waits for a response. */
   bucketProbePollMilliseconds: 5000,
-  bucketProbeMilliseconds: 15_000,
+  bucketProbeResponseMilliseconds: 15_000,
   /** Recent generations that the metadata remembers. */
   bucketGenerationsCountMax: 16,
   /** How long a reader that finds an object missing waits for the other blobs of that object to be marked as damaged. */

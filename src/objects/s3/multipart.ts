@@ -89,7 +89,7 @@ export async function deleteUploads(
   calls: S3Calls,
   folder: string,
   prefix: string,
-  isAbandoned = async (_name: string) => true,
+  isAbandoned: (name: string) => Promise<boolean>,
 ): Promise<void> {
   for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query; ) {
     const page: UploadsPage = await calls.call({ method: 'GET', query }, readUploads);

@@ -93,7 +93,7 @@ export class S3ObjectStore implements ObjectStore {
     }
   }
 
-  deleteUnfinished(prefix: string, isAbandoned?: (name: string) => Promise<boolean>): Promise<void> {
+  deleteUnfinished(prefix: string, isAbandoned: (name: string) => Promise<boolean>): Promise<void> {
     return deleteUploads(this.#calls, this.#folder, prefix, isAbandoned);
   }
 

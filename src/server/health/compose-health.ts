@@ -47,7 +47,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
   if (scrub !== undefined)
     monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, state: () => scrub.scrubber.state }));
-  if (isOnBucket) monitor.add(bucketInventoryCheck(() => own.difference));
+  if (isOnBucket) monitor.add(bucketInventoryCheck(own));
   if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
   return new ClusterHealth({

@@ -5,7 +5,7 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { count } from '../../base/quantities.js';
-import type { Difference } from '../../bucket/order-rows.js';
+import type { BucketStore } from '../../bucket/bucket-store.js';
 import type { ObjectStore } from '../../objects/object-store.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
@@ -72,7 +72,7 @@ export function watchBucket(objects: ObjectStore, clock: Clock): WatchedBucket {
       get: (...request) => watched('reads', objects.get(...request)),
       delete: (names) => watched('deletes', objects.delete(names)),
       list: (prefix) => objects.list(prefix),
-      deleteUnfinished: (prefix) => objects.deleteUnfinished(prefix),
+      deleteUnfinished: (...request) => objects.deleteUnfinished(...request),
       close: () => objects.close(),
     },
     check: {
@@ -110,22 +110,32 @@ function accessFinding(access: Access, error: CairnError): Finding {
 }
 
 /** Reports where the bucket and the metadata were last found to differ. */
-export function bucketInventoryCheck(difference: () => Difference): HealthCheck {
+export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
   const advice = 'run `cairn rebuild` with the flags of a server';
   return {
     part: 'bucket',
     isShared: true,
+    everyMilliseconds: limits.healthCheckMilliseconds,
     read() {
-      const { forgotten, missing } = difference();
+      const { forgotten, missing } = store.difference;
       const found: Finding[] = [];
-      if (forgotten > 0) {
+      if (store.isSuperseded) {
+        found.push({
+          code: 'forgotten_objects',
+          state: 'failing',
+          message: 'the metadata is older than the bucket, or a copy of the metadata that uses it: writes are refused',
+          advice: `unless another deployment uses this bucket, ${advice}`,
+          refusesWrites: true,
+        });
+      } else if (forgotten > 0) {
         const objects = count(forgotten, 'object', 'objects');
         const message = `the metadata is older than the bucket, and does not know ${objects}; none of them is deleted`;
         found.push({ code: 'forgotten_objects', state: 'failing', message, advice });
       }
       if (missing > 0) {
         const message = `the bucket lacks ${count(missing, 'object', 'objects')} that the metadata names`;
-        found.push({ code: 'missing_objects', state: 'failing', message, advice });
+        const ways = `${advice}, which gives their blobs up; if you can undelete them, do that and scrub instead`;
+        found.push({ code: 'missing_objects', state: 'failing', message, advice: ways });
       }
       return found;
     },

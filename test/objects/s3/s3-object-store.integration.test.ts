@@ -280,11 +280,11 @@ describe('large objects', () => {
       if (method === 'DELETE') return { status: 204 };
       const markers = '<NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>u</NextUploadIdMarker>';
       const body = query.has('key-marker')
-        ? upload('in/it/large/s/2') + upload('in/it/larger')
+        ? upload('in/it/large/s/2') + upload('in/it/large/s/3') + upload('in/it/larger')
         : `<IsTruncated>true</IsTruncated>${markers}${upload('in/it/large/s/1')}`;
       return { body: `<ListMultipartUploadsResult>${body}</ListMultipartUploadsResult>` };
     });
-    await store.deleteUnfinished('large/s/');
+    await store.deleteUnfinished('large/s/', async (name) => name !== 'large/s/3');
     const deleted = server.requests.filter(({ method }) => method === 'DELETE');
     expect(deleted.map(({ path, query }) => [path, query.get('uploadId')])).toEqual([
       ['/photos/in/it/large/s/1', 'of in/it/large/s/1'],

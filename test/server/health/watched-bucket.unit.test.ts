@@ -4,7 +4,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import type { ObjectStore } from '../../../src/objects/object-store.js';
 import { RefusedCall } from '../../../src/objects/s3/refusal.js';
-import { type WatchedBucket, watchBucket } from '../../../src/server/health/watched-bucket.js';
+import { bucketInventoryCheck, type WatchedBucket, watchBucket } from '../../../src/server/health/watched-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const denied = new RefusedCall(
@@ -72,3 +72,13 @@ it('does not blame the bucket for a canceled write', async () => {
 it('names the bucket to a client, but not its address', () => {
   expect(publicMessage(denied)).toBe("the server's bucket refused a request: 403 AccessDenied");
 });
+
+it.each([false, true])(
+  'takes a server out of service for forgotten objects only if it is superseded: %s',
+  async (isSuperseded) => {
+    const found = await bucketInventoryCheck({ difference: { forgotten: 1, missing: 0 }, isSuperseded }).read(false);
+    expect(found.map(({ code, refusesWrites = false }) => [code, refusesWrites])).toEqual([
+      ['forgotten_objects', isSuperseded],
+    ]);
+  },
+);
