@@ -1,7 +1,7 @@
 // Keeps metadata that is not the bucket's current one from deleting objects. A session is in one of three states:
 //   - unverified: it serves clients, and deletes no object. Sessions in its metadata that stay silent may have crashed, or may be running
 //     on the metadata that this one was copied from. So it stores a probe, which such servers respond to with a new generation;
-//   - current: it begins a new generation at its start, in response to a probe, and before it deletes objects;
+//   - current: it begins a new generation at its start, soon after it has written, in response to a probe, and before it deletes objects;
 //   - superseded: the bucket has a generation that the metadata does not know. It serves reads only, until a rebuild takes the bucket over.
 
 import { type Clock, sleep } from '../base/clock.js';
@@ -22,6 +22,8 @@ export interface GenerationFenceParts extends GenerationsParts {
   readonly session: string;
   readonly clock: Clock;
   readonly report: StoreReport;
+  /** How many commits this session has begun. */
+  readonly commitsCount: () => number;
   /** Compares all objects with the metadata, and records the difference. */
   readonly compareObjects: () => Promise<unknown>;
   /** The caller protects the bucket in another way. The session is then always current, and has no generations. */
@@ -39,8 +41,8 @@ export class GenerationFence {
   #isSuperseded = false;
   /** The newest generation of the metadata at the last comparison. */
   #newest: string | undefined;
-  /** This session has yet to begin its first generation. */
-  #isNew = true;
+  /** `commitsCount` when this session last began a generation on its own account; -1 before its first. */
+  #commitsCount = -1;
 
   constructor(parts: GenerationFenceParts) {
     this.#parts = parts;
@@ -83,14 +85,17 @@ export class GenerationFence {
     if (this.#isSuperseded) await this.#compare();
     if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
     if (!this.isCurrent) return;
-    if (!this.#isNew && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
+    // Without a later generation, a last commit that restored metadata has forgotten would look like one that was never acknowledged.
+    const commitsCount = this.#parts.commitsCount();
+    const hasWritten = commitsCount !== this.#commitsCount;
+    if (!hasWritten && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
     const found = await this.#compare();
     if (this.#isSuperseded) return;
-    const isDue = this.#isNew || isProbed(found) || found.recorded.length === 0;
+    const isDue = hasWritten || isProbed(found) || found.recorded.length === 0;
     const name = findUnstored(found) ?? (isDue ? await this.#generations.record(found) : undefined);
     if (name !== undefined) await this.#generations.store(name);
     this.#newest = name ?? this.#newest;
-    this.#isNew = false;
+    this.#commitsCount = commitsCount;
   }
 
   async #verify(): Promise<void> {

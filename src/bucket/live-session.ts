@@ -155,6 +155,7 @@ export class LiveSession {
     const fence = new GenerationFence({
       ...{ kv, objects, clock, random, report, session: id, order: this.#order, heartbeat: this.#heartbeat },
       signal: this.#stopping.signal,
+      commitsCount: () => this.#writer.count,
       compareObjects: () => this.#lost.check(),
       isOff: parts.isMetadataInBucket === true,
     });

@@ -97,7 +97,7 @@ export function addClusterCommand(program: Command): void {
     .action((action: 'status' | 'start', { rate }: { rate?: string }, command: Command) =>
       runCommand(command, async (context) => (await import('./cluster-rebalance.js')).rebalance(context, action, rate)),
     );
-  add('replicas', 'say how many nodes are to keep each blob')
+  add('replicas', 'set how many nodes keep each blob; a lower count deletes the surplus replicas')
     .argument('<count>', 'as far as there are so many nodes')
     .action((text: string, _: object, command: Command) =>
       runCommand(command, async ({ client }) => {
@@ -123,7 +123,10 @@ export function addClusterCommand(program: Command): void {
     .action((node: string, _: object, command: Command) =>
       runCommand(command, async ({ client }) => (await client.members()).transferLeadership(node)),
     );
-  add('recover', 'after the loss of a majority: make a stopped node a group of its own, with what it has')
+  add(
+    'recover',
+    'after the loss of a majority: make a stopped node a group of its own; changes that only other members had are lost',
+  )
     .requiredOption('--data <directory>', "the node's data directory")
     .option('--yes', 'yes, the others are lost for good, and so is what only they had')
     .action(({ data, yes = false }: { data: string; yes?: boolean }, command: Command) =>

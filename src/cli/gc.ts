@@ -12,8 +12,13 @@ interface GcFlags {
 
 export function addGcCommand(program: Command): void {
   addSharedOptions(program.command('gc'))
-    .description('delete chunks of files that no file needs any more, now; the server does it by itself, slowly')
-    .option('--trust-metadata', 'also when the metadata was restored from a backup, or replaced')
+    .description(
+      'delete now the chunks and named-tree data that nothing needs any more; the server does it by itself, slowly',
+    )
+    .option(
+      '--trust-metadata',
+      'also when the metadata was restored or replaced: deletes the data of all files and trees that it does not name',
+    )
     .option(
       '--evict-unclassified',
       'let a cache evict what 0.2.0 stored under a SHA-256, also git-lfs objects not pushed since',

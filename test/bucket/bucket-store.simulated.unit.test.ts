@@ -10,7 +10,9 @@ async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
   const bucket = new SimulatedBucket(random, bug);
   try {
     await bucket.open(3);
-    await Promise.all([bucket.nemesis(90_000), ...Array.from({ length: 4 }, () => bucket.client())]);
+    // Nodes delete few objects while others are killed or frozen.
+    const time = bug === 'objects are deleted at once' ? bucket.peace(90_000) : bucket.nemesis(90_000);
+    await Promise.all([time, ...Array.from({ length: 4 }, () => bucket.client())]);
     await bucket.check();
   } finally {
     await bucket.close();
@@ -21,11 +23,11 @@ itRandom('tells one story on all nodes, and loses nothing', 5, (random) => live(
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'nobody looks at the end of the order', seed: 48 },
+    { bug: 'nobody looks at the end of the order', seed: 50 },
     { bug: 'a node takes itself for alive for ever', seed: 33 },
-    { bug: 'changes are made twice', seed: 59 },
-    { bug: 'deletions wait for nobody', seed: 19 },
-    { bug: 'objects are deleted at once', seed: 429 },
+    { bug: 'changes are made twice', seed: 74 },
+    { bug: 'deletions wait for nobody', seed: 20 },
+    { bug: 'objects are deleted at once', seed: 9 },
     { bug: 'all deletions are forgotten', seed: 5 },
   ])('$bug', async ({ bug, seed }) => {
     expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();

@@ -120,3 +120,16 @@ it('goes on deleting after a crash, and keeps few generations', () =>
     expect(count('generation/')).toBeLessThanOrEqual(3);
     expect(servers.map(({ isSuperseded }) => isSuperseded)).toEqual([false, false]);
   }));
+
+it('notices restored metadata that has forgotten a single write of a server that was killed', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start();
+    await sleep(clock, limits.bucketProbePollMilliseconds);
+    const backup = await nodes.backUp();
+    await writeSmall(first, 1);
+    await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+    await first.close();
+    for (const name of nodes.objects.keys()) if (name.includes('/end-')) nodes.objects.delete(name);
+    await nodes.restore(backup);
+    expect((await nodes.start()).isSuperseded).toBe(true);
+  }));
