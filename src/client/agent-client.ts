@@ -1,8 +1,9 @@
 // What a node asks of another, over AgentService.
 
 import { type Client, createClient, type Transport } from '@connectrpc/connect';
+import type { WriteOptions } from '../base/blob-store.js';
 import type { DeletionCause } from '../base/deletion-cause.js';
-import { type BlobHash, toHash } from '../base/digest.js';
+import { type BlobHash, type Digest, toDigest, toHash } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Note } from '../base/note-store.js';
@@ -29,6 +30,38 @@ export class AgentClient {
   /** Resolves when clients that ask the node hold parts, too, which ends with the signal. */
   shareHold(signal: AbortSignal): Promise<void> {
     return holdUntil(this.#service.shareHold({}, { signal }), { signal });
+  }
+
+  /** Stores a stream on the node alone. Fails with what the source throws. */
+  async takeBlob(
+    source: AsyncIterable<Uint8Array>,
+    { expect, part, signal }: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+  ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
+    let sourceFailure: { readonly error: unknown } | undefined;
+    async function* requests() {
+      yield { asPart: part === true, ...(expect && { expectedHash: expect.hash }) };
+      try {
+        for await (const piece of source) {
+          for (let at = 0; at < piece.length; at += limits.takenBlobPieceBytesMax) {
+            yield { data: piece.subarray(at, at + limits.takenBlobPieceBytesMax) };
+          }
+        }
+        yield { last: true };
+      } catch (error) {
+        // The stream ends without its last message, so the node stores nothing.
+        sourceFailure = { error };
+      }
+    }
+    try {
+      for await (const { digest, existed } of this.#service.takeBlob(requests(), signal && { signal })) {
+        if (digest !== undefined) return { digest: toDigest(toHash(digest.blake3), digest.sizeBytes), existed };
+      }
+    } catch (error) {
+      if (sourceFailure !== undefined) throw sourceFailure.error;
+      if (expect === undefined || errorCode(error) !== 'invalid_argument') throw error;
+      throw new CairnError('digest_mismatch', 'the bytes have another hash than expected', { cause: error });
+    }
+    throw new CairnError('unavailable', 'a node has not said whether it has stored a blob');
   }
 
   async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {

@@ -1,5 +1,6 @@
 // Repairs the copies that this node's store knows to be damaged, whether a scrub, a read or the last start has found them: each is
-// written again from a good replica. A copy that no replica can repair yet is tried again, less and less often.
+// written again from a good replica. A copy that no replica can repair yet is tried again, less and less often. A
+// damaged copy that the node should not have any more is dropped, which no backfill or hand-off does, since no list shows it.
 
 import { backoff } from '../base/backoff.js';
 import type { ListOptions } from '../base/blob-store.js';
@@ -7,6 +8,11 @@ import { type Clock, sleep } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
+import type { ClusterMap } from './cluster-map.js';
+import { groupAt } from './group-nodes.js';
+import { type MendCopiesParts, mendCopies } from './mend-copies.js';
+import type { OwnStore } from './own-store.js';
+import { findDeleted, type StaleCopiesParts } from './stale-copies.js';
 
 export interface DamagedCopies {
   readonly damagedCount: number;
@@ -14,24 +20,24 @@ export interface DamagedCopies {
   listDamaged(options: ListOptions): Promise<Digest[]>;
 }
 
-export interface DamageRepairParts {
+export interface DamageRepairParts extends Pick<StaleCopiesParts, 'nodes' | 'tombstones'> {
+  readonly map: ClusterMap;
+  readonly behind: MendCopiesParts['behind'] & StaleCopiesParts['behind'];
+  readonly own: Pick<OwnStore, 'record' | 'drop'>;
   readonly store: DamagedCopies;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
-  /** Whether other nodes have replicas, and this one knows where. */
-  canRepair(): boolean;
-  repair(blob: BlobHash, signal: AbortSignal): Promise<unknown>;
   onFailed(error: unknown): void;
 }
 
 /** Runs until the signal is raised. Never rejects. */
 export async function repairDamage(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
-  const { store, clock, random } = parts;
+  const { map, store, clock, random } = parts;
   let left = { count: 0, failuresCount: 0, retryAt: 0 };
   while (!signal.aborted) {
     const { damagedCount } = store;
     const isDue = damagedCount > left.count || (damagedCount > 0 && clock.monotonic() >= left.retryAt);
-    if (isDue && parts.canRepair()) {
+    if (isDue && map.isCurrent) {
       await repairAll(parts, signal).catch((error: unknown) => signal.aborted || parts.onFailed(error));
       const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
       const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
@@ -42,12 +48,26 @@ export async function repairDamage(parts: DamageRepairParts, signal: AbortSignal
   }
 }
 
-async function repairAll({ store, repair }: DamageRepairParts, signal: AbortSignal): Promise<void> {
+async function repairAll(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
   const limit = limits.comparedAtOnceCountMax;
   for (let after: BlobHash | undefined; ; ) {
-    const damaged = await store.listDamaged({ after, limit });
-    for (const { hash } of damaged) await repair(hash, signal);
+    const damaged = await parts.store.listDamaged({ after, limit });
+    for (const { hash } of damaged) await repairOne(parts, hash, signal);
     if (damaged.length < limit) return;
     after = damaged.at(-1)?.hash;
+  }
+}
+
+async function repairOne(parts: DamageRepairParts, hash: BlobHash, signal: AbortSignal): Promise<void> {
+  const { map, own } = parts;
+  const recording = own.record(groupAt(map, hash).index);
+  try {
+    const isDeleted = map.recordsDeletions && (await findDeleted(parts, [hash])).size > 0;
+    const isWhole = !isDeleted && (await mendCopies(parts, hash, signal)).isWhole;
+    const { replicas, joining } = groupAt(map, hash).group;
+    const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
+    if (isDeleted || isHandedOff) await own.drop([hash], recording);
+  } finally {
+    recording.stop();
   }
 }

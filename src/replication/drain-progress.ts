@@ -33,10 +33,10 @@ export function drainProgress(
   const wanted = Math.min(replicas, others.length + 1);
   const kept = left.filter((group) => group.replicas.includes(nodeId));
   if (kept.length > 0 && staying.length < wanted) {
-    const lower = staying.length === 0 ? '' : `, accept fewer with \`cairn cluster replicas ${staying.length}\``;
+    const lower = staying.length === 0 ? '' : `, or accept fewer with \`cairn cluster replicas ${staying.length}\``;
     return progress(
-      `each blob has ${wanted} replicas, and the other nodes can keep only ${staying.length}: add a node${lower}, ` +
-        `or cancel with \`cairn cluster drain ${nodeId} off\``,
+      `each blob has ${wanted} replicas, and the other nodes can keep only ${staying.length}. Add a node, ` +
+        `or cancel with \`cairn cluster drain ${nodeId} off\`${lower}`,
     );
   }
   const countsFor = (group: (typeof kept)[number]) =>

@@ -3,10 +3,15 @@
 import { concatBytes } from '../base/bytes.js';
 import { interruptible } from '../base/interruptible.js';
 
-export type StreamStart =
-  | { readonly isWhole: true; readonly bytes: Uint8Array }
-  /** All of the stream, from its first byte on. */
-  | { readonly isWhole: false; readonly stream: AsyncIterable<Uint8Array> };
+export type StreamStart = { readonly isWhole: true; readonly bytes: Uint8Array } | LongStream;
+
+export interface LongStream {
+  readonly isWhole: false;
+  /** All of the stream, from its first byte on. Undefined once a reader has gone beyond the start that is in memory. */
+  read(): AsyncIterable<Uint8Array> | undefined;
+  /** Must be called in the end. Does not wait for a source that stalls. */
+  close(): void;
+}
 
 /** Reads until the end, or until there are more than `bytesMax` bytes. */
 export async function readStart(
@@ -21,16 +26,21 @@ export async function readStart(
     // Not by `slice`, which shares memory when the piece is a `Buffer`.
     pieces.push(new Uint8Array(next.value));
     length += next.value.length;
-    if (length > bytesMax) return { isWhole: false, stream: joined(pieces, rest) };
+    if (length > bytesMax) return longStream(pieces, rest);
   }
   return { isWhole: true, bytes: concatBytes(pieces) };
 }
 
-async function* joined(pieces: readonly Uint8Array[], rest: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
-  try {
+function longStream(pieces: readonly Uint8Array[], rest: AsyncGenerator<Uint8Array>): LongStream {
+  let isBeyondStart = false;
+  async function* joined(): AsyncGenerator<Uint8Array> {
     yield* pieces;
+    isBeyondStart = true;
     yield* rest;
-  } finally {
-    await rest.return(undefined);
   }
+  return {
+    isWhole: false,
+    read: () => (isBeyondStart ? undefined : joined()),
+    close: () => void rest.return(undefined).catch(() => {}),
+  };
 }

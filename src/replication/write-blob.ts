@@ -1,12 +1,12 @@
 // Writes one blob to all nodes that should have it, whatever is known of it beforehand. What has a digest, or is short enough to be held
 // in memory, goes to all at once. Of another stream only the last byte tells where it belongs, so this node takes it in first, and the
-// others copy it.
+// others copy it. While this node's disk is full, another node takes it in.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../base/blob-store.js';
 import { refuseMoreCopies } from '../base/copies-min.js';
 import { toDigest } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
 import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
@@ -14,7 +14,7 @@ import { digestBlob } from '../blake3/hasher.js';
 import { refuseWhenCutOff } from './cluster-map.js';
 import { findOnMost } from './find-copies.js';
 import { groupAt } from './group-nodes.js';
-import { readStart } from './read-start.js';
+import { type LongStream, readStart } from './read-start.js';
 import { SharedSource } from './shared-source.js';
 import { type WriteCopiesParts, type WriteCopy, writeCopies, writeManyCopies } from './write-copies.js';
 
@@ -34,7 +34,8 @@ export async function writeBlob(
     if (expect?.size !== undefined) return writeStream(parts, source, options);
   }
   const start = await readStart(source, limits.packedBlobBytesMax, signal);
-  return start.isWhole ? writeBytes(parts, start.bytes, options) : writeUnnamed(parts, start.stream, options);
+  if (start.isWhole) return writeBytes(parts, start.bytes, options);
+  return writeUnnamed(parts, start, options).finally(() => start.close());
 }
 
 async function writeBytes(parts: WriteCopiesParts, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
@@ -107,46 +108,62 @@ async function writeStream(
   }
 }
 
-async function writeUnnamed(
-  parts: WriteCopiesParts,
-  source: AsyncIterable<Uint8Array>,
-  options: WriteOptions,
-): Promise<WriteResult> {
+async function writeUnnamed(parts: WriteCopiesParts, source: LongStream, options: WriteOptions): Promise<WriteResult> {
   const { map, nodes } = parts;
   refuseWhenCutOff(map);
   const keepersCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreCopies(keepersCount, options);
   const { expect, part, signal } = options;
-  const written = await nodes.ask(map.self, (store) => store.write(source, { expect, part, signal }));
-  return spreadBlob(parts, written, options);
+  const takeAt = (nodeId: string, stream: AsyncIterable<Uint8Array>) =>
+    nodes.ask(nodeId, (store) => store.write(stream, { expect, part, signal }));
+  let holder = map.self;
+  const written = await takeAt(holder, source.read()!).catch((error: unknown) => {
+    const stream = errorCode(error) === 'no_space' ? source.read() : undefined;
+    const other = stream && nearestWriter(parts);
+    if (stream === undefined || other === undefined) throw error;
+    holder = other;
+    // A node of release 0.2.0 cannot do this.
+    return takeAt(other, stream).catch((cause: unknown) =>
+      Promise.reject(errorCode(cause) === 'unimplemented' ? error : cause),
+    );
+  });
+  return spreadBlob(parts, written, options, holder);
 }
 
-/** Copies a blob that this node has taken in to all that should have it. Unless it is one of them, it then deletes its own copy. */
+function nearestWriter({ map, nodes }: WriteCopiesParts): string | undefined {
+  const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
+  const names = new Set(map.placement.groups.flatMap(({ replicas }) => replicas));
+  const able = [...names].filter((nodeId) => nodeId !== map.self && map.takesWrites(nodeId));
+  return able.sort((a, b) => cost(a) - cost(b))[0];
+}
+
+/** Copies a blob that `holder` has taken in to all that should have it. Unless the holder is one of them, its copy is then deleted. */
 export async function spreadBlob(
   parts: WriteCopiesParts,
   written: WriteResult,
   options: Pick<WriteOptions, 'part' | 'copiesMin' | 'signal'>,
+  holder = parts.map.self,
 ): Promise<WriteResult> {
   const { map, nodes } = parts;
   const { digest } = written;
   if (digest.size === 0) return written;
   // While it is open it can be read, even if another write of the same bytes has ended, and has it deleted here.
-  const handle = await nodes.ask(map.self, (store) => store.open(digest.hash));
+  const handle = await nodes.ask(holder, (store) => store.open(digest.hash));
   if (handle === undefined) {
     const present = await findPresent(parts, digest, options);
     if (present !== undefined) return present;
     throw new CairnError('conflict', 'the blob was deleted while it was being copied');
   }
   const copy: WriteCopy = async (store, stopped, nodeId) => {
-    const isHere = nodeId === map.self && (await store.stat([digest.hash]))[0] !== undefined;
+    const isHere = nodeId === holder && (await store.stat([digest.hash]))[0] !== undefined;
     if (isHere) return written;
     return store.write(blobPieces(handle), { expect: digest, part: options.part, signal: stopped });
   };
   const answer = await writeCopies(parts, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until others have it, this may be its only copy.
   const { replicas, joining } = groupAt(map, digest.hash).group;
-  if (![...replicas, ...joining].includes(map.self)) {
-    await nodes.ask(map.self, (store) => store.delete([digest.hash]));
+  if (![...replicas, ...joining].includes(holder)) {
+    await nodes.ask(holder, (store) => store.delete([digest.hash]));
   }
   return answer;
 }

@@ -72,7 +72,7 @@ export interface CopiesParts {
   findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
-export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes'> {
+export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> {
   readonly mend: NonNullable<RecoveryParts['mend']>;
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
@@ -90,6 +90,8 @@ export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swe
   /** What references need, here or in the whole cluster. */
   readonly referenced: Pick<ReferencedBlobs, 'find'>;
   readonly isReplicated: boolean;
+  /** False after a crash, until this node has compared its partitions with the other replicas. */
+  readonly isCompared: boolean;
   readonly map: FollowedMap;
   /** Has a hold that a client has begun here count wherever it asks for parts, until the returned function is called. */
   shareHold(): Promise<() => void>;
@@ -237,7 +239,6 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
 
   const stopping = new AbortController();
   let repairing: Promise<void> | undefined;
-  const repair = (blob: BlobHash, signal: AbortSignal) => mendCopies({ map, nodes: stores, behind }, blob, signal);
 
   let keeper: PlacementKeeper | undefined;
   const stateFor = (turn: number | undefined): PlacementState | undefined => {
@@ -269,6 +270,9 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       usage: () => now().usage(),
       close: () => parts.store.close(),
     },
+    get isCompared() {
+      return mover.isCompared;
+    },
     get isReplicated() {
       return isReplicated;
     },
@@ -295,6 +299,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     sweeps,
     swept: () => swept,
+    take: (...blob) => own.write(...blob),
     capabilities: [
       sweepsParts,
       writesTombstones,
@@ -314,7 +319,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     spread: (...written) => replicated.spread(...written),
     async mend(chunk, signal) {
-      if (isReplicated) return repair(chunk, signal);
+      if (isReplicated) return mendCopies(moveParts, chunk, signal);
       return { isWhole: await isWholeIn(parts.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
@@ -333,9 +338,8 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       keeper.look();
       member.whenJoined(() => {
         mover.start();
-        const canRepair = () => isReplicated && map.isCurrent;
         const onFailed = (err: unknown) => logger.warn({ err }, 'damaged copies could not be repaired: retrying');
-        repairing = repairDamage({ store: parts.store, clock, random, canRepair, repair, onFailed }, stopping.signal);
+        repairing = repairDamage({ ...moveParts, store: parts.store, onFailed }, stopping.signal);
         generation?.start({
           changesCount: () => own.changesCount,
           isReplica: () => isReplicated && !hasOldBlobs(),

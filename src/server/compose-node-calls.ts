@@ -16,7 +16,7 @@ import { version } from './version.js';
 interface OwnStoreParts extends Pick<AgentParts, 'store' | 'clock' | 'beginHold'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
   /** Undefined for a node by itself. */
-  readonly copies: Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes'> | undefined;
+  readonly copies: Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> | undefined;
 }
 
 export interface NodeCallsParts {
@@ -41,6 +41,7 @@ export function agentParts({ config, store, clock, beginHold, copies }: OwnStore
     freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
     fill: async (...group) => known().fill(...group),
     writesSettled: async (...which) => copies?.writesSettled(...which),
+    take: async (...blob) => known().take(...blob),
     swept: () => known().swept(),
     notes: () => known().notes(),
   };

@@ -1,10 +1,12 @@
 // The connections of this node to the others of its cluster. Each is made when it is first needed, and closed when its address
 // belongs to no node any more.
 
-import type { Durability } from '../base/blob-store.js';
+import type { BlobSource, Durability, WriteOptions, WriteResult } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
+import { AgentClient } from '../client/agent-client.js';
 import { CairnClient } from '../client/cairn-client.js';
+import { transportOver } from '../client/grpc/connect-transport.js';
 import type { ClientTransport } from '../client/node-transport.js';
 import { openPeerTransport, type PeerTransportOptions } from '../client/peer-transport.js';
 import { RemoteStore } from '../client/remote-store.js';
@@ -61,9 +63,29 @@ export class Peers {
     if (peer === undefined) {
       const { clock, durability } = this.#parts;
       const transport = openPeerTransport(url, this.#parts);
-      peer = { transport, store: new RemoteStore({ client: new CairnClient(transport, clock), durability }) };
+      peer = { transport, store: new PeerStore(transport, { clock, durability }) };
       this.#peers.set(url, peer);
     }
     return peer;
+  }
+}
+
+/** Sends a stream without a digest as it comes, where a `RemoteStore` would collect it in memory. */
+class PeerStore extends RemoteStore {
+  readonly #transport: ClientTransport;
+  readonly #durability: Durability;
+
+  constructor(transport: ClientTransport, { clock, durability }: Pick<PeersParts, 'clock' | 'durability'>) {
+    super({ client: new CairnClient(transport, clock), durability });
+    this.#transport = transport;
+    this.#durability = durability;
+  }
+
+  override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    const { expect } = options;
+    if (source instanceof Uint8Array || expect?.size !== undefined) return super.write(source, options);
+    const agent = new AgentClient(transportOver(this.#transport));
+    const taken = await agent.takeBlob(source, options);
+    return { ...taken, durability: this.#durability };
   }
 }

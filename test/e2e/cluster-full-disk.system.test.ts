@@ -3,6 +3,7 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { digestBlob } from '../../src/blake3/hasher.js';
 import { connect } from '../../src/client/connect.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
@@ -23,6 +24,12 @@ describeWith('a cluster', 'root and unshare', smallDisks, () => {
           const blobs = Array.from({ length: 40 }, () => random.bytes(2_000_000));
           const digests = [];
           for (const bytes of blobs) digests.push((await client.put(bytes)).digest);
+          // The full node cannot take in a stream to find its digest, so another one does.
+          const unnamed = random.bytes(3_000_000);
+          const response = await fetch(`${group.urlOf('master-3')}/blobs`, { method: 'POST', body: unnamed });
+          expect([response.status, await response.text()]).toEqual([201, expect.anything()]);
+          blobs.push(unnamed);
+          digests.push(digestBlob(unnamed));
           for (const url of group.urls) {
             const reader = connect(url);
             for (const [at, digest] of digests.entries()) {

@@ -80,7 +80,7 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
   ...service(AgentService, {
     ...{ describe: 'node', listBlobs: 'node', verify: 'node', fill: 'node', awaitWrites: 'node' },
     ...{ shareHold: 'node', condemnParts: 'node', findHeldParts: 'node', endSweep: 'node' },
-    ...{ readNotes: 'node', mergeNotes: 'node', listOwnNotes: 'node', findReferences: 'node' },
+    ...{ readNotes: 'node', mergeNotes: 'node', listOwnNotes: 'node', findReferences: 'node', takeBlob: 'node' },
   }),
   ...service(ClusterService, {
     registerNode: 'node',

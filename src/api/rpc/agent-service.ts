@@ -1,12 +1,14 @@
 // cairn.v1.AgentService: what the other nodes of the cluster ask of this one.
 
 import type { ServiceImpl } from '@connectrpc/connect';
+import type { WriteOptions, WriteResult } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashHex, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import { refuseWhenCanceled } from '../../base/interruptible.js';
 import { limits } from '../../base/limits.js';
 import type { LocalStore } from '../../cas/local-store.js';
-import type { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
+import type { AgentService, TakeBlobRequest } from '../../gen/cairn/v1/agent_service_pb.js';
 import type { NodeNotes } from '../../replication/node-notes.js';
 import type { SweptNode } from '../../replication/swept-node.js';
 import { toDigestMessage } from './blobs/digest-message.js';
@@ -34,6 +36,11 @@ export interface AgentParts {
   fill(group: number, signal: AbortSignal, onProgress: (progress: FillProgress) => void): Promise<void>;
   /** Resolves when this node goes by that placement or a later one, and no write of these blobs is under way any more that was then. */
   writesSettled(blobs: readonly BlobHash[], placementRevision: number): Promise<void>;
+  /** Stores a blob on this node alone. */
+  take(
+    source: AsyncIterable<Uint8Array>,
+    options: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+  ): Promise<WriteResult>;
   /** For those who ask this node. */
   readonly beginHold: HoldPartsParts['beginHold'];
   /** `failed_precondition` where no other node has these blobs. */
@@ -96,6 +103,12 @@ export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<ty
       const settled = writesSettled(checkedHashes(hashes), Number(placementRevision));
       for await (const done of untilDone(settled, clock)) yield { done };
     },
+    async *takeBlob(requests, { signal }) {
+      const taking = takeBlob(parts, requests[Symbol.asyncIterator](), signal);
+      for await (const done of untilDone(taking, clock)) if (!done) yield {};
+      const { digest, existed } = await taking;
+      yield { digest: toDigestMessage(digest), existed };
+    },
     shareHold: (_request, { signal }) => holdParts(parts, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
       const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
@@ -124,6 +137,27 @@ export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<ty
       return { references: found.map(({ blob, namespace, key }) => ({ hash: blob, namespace, key })) };
     },
   };
+}
+
+async function takeBlob(
+  { take }: AgentParts,
+  requests: AsyncIterator<TakeBlobRequest>,
+  signal: AbortSignal,
+): Promise<WriteResult> {
+  const next = async () => {
+    const { done, value } = await requests.next();
+    if (done) throw new CairnError('invalid_argument', 'the stream has ended before the blob');
+    return value;
+  };
+  const first = await next();
+  async function* pieces() {
+    for (let request = first; ; request = await next()) {
+      yield request.data;
+      if (request.last) return;
+    }
+  }
+  const expect = first.expectedHash.length === 0 ? undefined : { hash: toHash(first.expectedHash) };
+  return take(pieces(), { expect, part: first.asPart || undefined, signal });
 }
 
 function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {

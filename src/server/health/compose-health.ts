@@ -18,7 +18,7 @@ import type { OpenedMetadata } from '../open-metadata.js';
 import { ClusterHealth } from './cluster-health.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { etcdCheck, quorumCheck } from './metadata-checks.js';
-import { cacheCheck, diskFailure, diskSpaceCheck, scrubCheck, serverCheck } from './node-checks.js';
+import { cacheCheck, comparisonCheck, diskFailure, diskSpaceCheck, scrubCheck, serverCheck } from './node-checks.js';
 import { bucketInventoryCheck } from './watched-bucket.js';
 
 export interface HealthDeps {
@@ -42,11 +42,13 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   const { kv, members } = deps.metadata;
   const { rows, nodes, peers } = deps.nodes;
   const isOnBucket = own instanceof BucketStore;
+  const isReplicated = () => copies?.isReplicated === true && nodes.list().length > 1;
   monitor.add(serverCheck(deps));
+  if (copies !== undefined) monitor.add(comparisonCheck(copies));
   if (config.store === undefined) monitor.add(diskSpaceCheck(deps.serving, config.data, isOnBucket ? undefined : own));
   if (cache !== undefined) monitor.add(cacheCheck(cache.evictor));
   if (scrub !== undefined)
-    monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, state: () => scrub.scrubber.state }));
+    monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, isReplicated, state: () => scrub.scrubber.state }));
   if (isOnBucket) monitor.add(bucketInventoryCheck(own));
   if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));

@@ -86,10 +86,22 @@ export function cacheCheck(evictor: Pick<Evictor, 'obstacle'>): HealthCheck {
   };
 }
 
+/** After a crash the store may be a slightly older copy, which only a comparison with the other replicas shows. */
+export function comparisonCheck(copies: { readonly isCompared: boolean }): HealthCheck {
+  const message = 'the node did not stop cleanly, and has yet to compare its blobs with the other replicas';
+  const advice = 'wait: it does so by itself while the other nodes run';
+  return {
+    part: 'replicas',
+    read: () => (copies.isCompared ? [] : [{ code: 'comparing', state: 'degraded', message, advice }]),
+  };
+}
+
 export function scrubCheck(deps: {
   readonly clock: Pick<Clock, 'now'>;
   /** In a bucket, which is scrubbed only on demand. */
   readonly isInBucket: boolean;
+  /** Whether other nodes may have good copies. */
+  readonly isReplicated?: () => boolean;
   state(): ScrubState;
 }): HealthCheck {
   const { clock, isInBucket } = deps;
@@ -101,7 +113,10 @@ export function scrubCheck(deps: {
       const found: Finding[] = [];
       if (damaged > 0) {
         const message = `${count(damaged, 'blob is', 'blobs are')} damaged`;
-        const advice = '`cairn scrub` lists the damage: store the same bytes again, or restore them from a backup';
+        const first = deps.isReplicated?.()
+          ? 'wait: the node repairs them from a good replica, if there is one. If not, '
+          : '';
+        const advice = `${first}\`cairn scrub\` lists the damage: store the same bytes again, or restore them from a backup`;
         found.push({ code: 'damaged_blobs', state: 'degraded', message, advice });
       }
       if (unreadable > 0) {

@@ -4,6 +4,8 @@ import type { Condition } from '../../base/health.js';
 import { count } from '../../base/quantities.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
 import type { ClusterMap } from '../../replication/cluster-map.js';
+import { dataNodes } from '../../replication/data-nodes.js';
+import { drainProgress } from '../../replication/drain-progress.js';
 import { lostGroups } from '../../replication/lost-copies.js';
 import { majority } from '../../replication/placement.js';
 
@@ -26,7 +28,8 @@ function word(name: string): string {
   return /^\w[\w.:@-]*$/.test(name) ? name : `'${name.replaceAll("'", "'\\''")}'`;
 }
 
-export function nodeConditions({ nodes, map, responds }: ClusterView): Condition[] {
+export function nodeConditions(view: ClusterView): Condition[] {
+  const { nodes, map, responds } = view;
   return nodes.flatMap(({ nodeId, url, state, isOnline }): Condition[] => {
     const about = { part: 'nodes', state: 'degraded', node: nodeId } as const;
     const name = word(nodeId);
@@ -50,8 +53,14 @@ export function nodeConditions({ nodes, map, responds }: ClusterView): Condition
       });
     } else if (state === 'draining' && held > 0) {
       const message = `the node is draining, and still holds ${count(held, 'partition', 'partitions')}`;
-      const advice = `wait; the drain needs enough other nodes for all replicas. \`cairn cluster drain ${name} off\` cancels it`;
-      found.push({ ...about, code: 'node_draining', message, advice });
+      const obstacle = drainObstacle(view, nodeId);
+      const advice = `wait: \`cairn cluster drain ${name} on --wait\` returns when it is empty`;
+      found.push({
+        ...about,
+        code: 'node_draining',
+        message,
+        advice: obstacle === undefined ? advice : `the drain waits: ${obstacle}`,
+      });
     } else if (state === 'draining' && responds(nodeId)) {
       const advice = `stop it and run \`cairn cluster replace ${name}\`, or keep it with \`cairn cluster drain ${name} off\``;
       found.push({ ...about, code: 'node_drained', message: 'the node is drained, and holds no replicas', advice });
@@ -108,6 +117,13 @@ export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: C
     add({ code: 'too_few_replicas', state: 'degraded', message, advice });
   }
   return found;
+}
+
+function drainObstacle({ nodes, map, replicasWanted, responds }: ClusterView, nodeId: string): string | undefined {
+  if (map === undefined) return undefined;
+  // At the time 0 no node counts as lost yet, which changes nothing about whether it can take blobs.
+  const facts = { placement: map.placement, nodes: dataNodes(nodes, 0), replicas: replicasWanted };
+  return drainProgress({ nodeId, isOnline: responds(nodeId) }, facts).waitsBecause;
 }
 
 function partitionsOf(map: ClusterView['map'], nodeId: string): number {

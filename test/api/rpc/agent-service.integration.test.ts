@@ -36,6 +36,7 @@ async function withAgent(
     const agent: AgentParts = {
       ...{ nodeId: 'node-2', version: '9', store, clock: systemClock },
       freeBytes: async () => 77,
+      take: (...blob) => store.write(...blob),
       writesSettled: async () => {},
       beginHold: async () => () => {},
       swept: () => ({
@@ -128,4 +129,28 @@ describe('AgentService', () => {
       expect(answers.at(-1)).toMatchObject({ examinedCount: 5n, fetchedCount: 2n, fetchedBytes: 90n, done: true });
     });
   });
+});
+
+describe('TakeBlob', () => {
+  const bytes = random.bytes(3_000_000);
+  const digest = digestBlob(bytes);
+  async function* pieces(failure?: Error) {
+    yield bytes;
+    if (failure !== undefined) throw failure;
+  }
+
+  it('stores a stream without a digest', () =>
+    withAgent(async (_agent, store, client) => {
+      expect(await client.takeBlob(pieces(), { part: true })).toEqual({ digest, existed: false });
+      expect(await store.list({ limit: 2, partsOnly: true })).toEqual([digest]);
+    }));
+
+  it('stores nothing of a stream that fails, or has other bytes than expected', () =>
+    withAgent(async (_agent, store, client) => {
+      const failure = new Error('the client is gone');
+      await expect(client.takeBlob(pieces(failure), {})).rejects.toBe(failure);
+      const other = { expect: { hash: note.key } };
+      await expect(client.takeBlob(pieces(), other)).rejects.toMatchObject({ code: 'digest_mismatch' });
+      expect(await store.list({ limit: 2 })).toEqual([]);
+    }));
 });
