@@ -49,6 +49,8 @@ export interface ReplicatedStoreParts {
   readonly behind: Pick<BehindRows, 'note' | 'isNoted'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
+  /** As `WriteCopiesParts.freeBytes`. */
+  readonly freeBytes?: () => Promise<number>;
 }
 
 export class ReplicatedStore implements BlobStore {

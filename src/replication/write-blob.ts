@@ -1,6 +1,6 @@
 // Writes one blob to all nodes that should have it, whatever is known of it beforehand. What has a digest, or is short enough to be held
 // in memory, goes to all at once. Of another stream only the last byte tells where it belongs, so this node takes it in first, and the
-// others copy it. While this node's disk is full, another node takes it in.
+// others copy it. While this node's disk is nearly full, another node takes it in.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../base/blob-store.js';
@@ -113,19 +113,19 @@ async function writeUnnamed(parts: WriteCopiesParts, source: LongStream, options
   refuseWhenCutOff(map);
   const keepersCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreCopies(keepersCount, options);
-  const { expect, part, signal } = options;
-  const takeAt = (nodeId: string, stream: AsyncIterable<Uint8Array>) =>
-    nodes.ask(nodeId, (store) => store.write(stream, { expect, part, signal }));
-  let holder = map.self;
-  const written = await takeAt(holder, source.read()!).catch((error: unknown) => {
-    const stream = errorCode(error) === 'no_space' ? source.read() : undefined;
-    const other = stream && nearestWriter(parts);
+  const { expect, size, part, signal } = options;
+  // The check is for nodes of release 0.2.0, which cannot take a stream in for another.
+  const standIn = () => (map.recordsDeletions ? nearestWriter(parts) : undefined);
+  const isShort = ((await parts.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
+  let holder = (isShort ? standIn() : undefined) ?? map.self;
+  const take = (stream: AsyncIterable<Uint8Array>) =>
+    nodes.ask(holder, (store) => store.write(stream, { expect, part, signal }));
+  const written = await take(source.read()!).catch((error: unknown) => {
+    const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
+    const other = stream && standIn();
     if (stream === undefined || other === undefined) throw error;
     holder = other;
-    // A node of release 0.2.0 cannot do this.
-    return takeAt(other, stream).catch((cause: unknown) =>
-      Promise.reject(errorCode(cause) === 'unimplemented' ? error : cause),
-    );
+    return take(stream);
   });
   return spreadBlob(parts, written, options, holder);
 }

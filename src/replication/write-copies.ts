@@ -25,6 +25,8 @@ export interface WriteCopiesParts extends GroupNodesParts {
   readonly clock: Clock;
   readonly changes: ChangesUnderWay;
   readonly writes: NodeWrites;
+  /** Of this node's disk. Undefined for a store that has none. */
+  readonly freeBytes?: () => Promise<number>;
 }
 
 /** Writes one copy. */

@@ -7,6 +7,7 @@ import { type Clock, sleep } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { diskSpaceOf } from '../base/node/disk-space.js';
 import type { OwnNotes } from '../base/note-store.js';
 import { Places } from '../base/places.js';
 import type { Random } from '../base/random.js';
@@ -52,7 +53,7 @@ import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
 
 export interface CopiesParts {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'raft' | 'cache' | 'gateways'>;
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'gateways'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
@@ -116,7 +117,8 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
   const behind = new BehindRows({ kv, map, clock });
   const tombstones = new Tombstones({ kv, map, random });
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock });
+  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
   const clients = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
   const agentOf = (nodeId: string) => {

@@ -253,6 +253,7 @@ function workerConfig(config: ServerConfig): WorkerConfig {
     slowCallMilliseconds,
     openTelemetry,
     nodeId,
-    cluster: config.meta === 'level' ? undefined : { nodeId, durability, cache, tls: config.raft.tls },
+    cluster:
+      config.meta === 'level' ? undefined : { nodeId, data: config.data, durability, cache, tls: config.raft.tls },
   };
 }

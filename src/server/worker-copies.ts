@@ -5,6 +5,7 @@ import type { BlobStore, DeleteOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { ForwardingStore } from '../base/forwarding-store.js';
+import { diskSpaceOf } from '../base/node/disk-space.js';
 import type { Random } from '../base/random.js';
 import { MaintenanceStore } from '../cluster/maintenance-store.js';
 import { BehindRows } from '../replication/behind-rows.js';
@@ -19,7 +20,7 @@ import { linkedKv } from './kv-link.js';
 import type { ThreadLink } from './thread-link.js';
 
 export interface WorkerCopiesParts extends Pick<FollowNodesParts, 'logger' | 'tracer'> {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'durability' | 'cache'> & {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache'> & {
     readonly tls: ServerConfig['raft']['tls'];
   };
   /** This node's own, as nodes use it. */
@@ -52,7 +53,8 @@ export async function openWorkerCopies(parts: WorkerCopiesParts): Promise<Worker
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
   const behind = new BehindRows({ kv, map, clock });
   const tombstones = new Tombstones({ kv, map, random });
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock });
+  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
   const read = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
   return {
     store: new MaintenanceStore(new ClientsStore(read, deleter), { refuseWrites: () => nodes.refuseWritesOfAll() }),

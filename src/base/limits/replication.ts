@@ -16,6 +16,8 @@ export const replicationLimits = {
   comparedAtOnceCountMax: 1000,
   copiesAtOnceCountMax: 8,
   copiedTogetherBytesMax: 1024 * 1024,
+  /** With less free space than this beyond the announced size, a node has another one take in a stream that has no digest. */
+  takeInFreeBytesMin: 64 * 1024 * 1024,
   /** Bytes in a message of a blob that a node with a full disk passes on: half of what any RPC accepts. */
   takenBlobPieceBytesMax: 128 * 1024,
   /** Notes that one node sends another at once: together they fit into a message, however long they are. */
