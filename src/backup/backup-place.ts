@@ -1,34 +1,41 @@
 // Where backups are: a store that has nothing else, in which they are the versions of one name. One process uses it at a time.
 
-import type { BlobStore } from '../base/blob-store.js';
+import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
-import { type BlobHash, emptyDigest } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash } from '../base/digest.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
-import type { NoteStore } from '../base/note-store.js';
 import type { Random } from '../base/random.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { type NamedTree, treeNameKeys } from '../named-tree/tree-name-rows.js';
 import { type PruneOptions, TreeNames } from '../named-tree/tree-names.js';
+import type { DataKinds } from '../retain/data-kind.js';
 import { HashSet } from '../retain/hash-set.js';
 import type { Retention } from '../retain/retaining-store.js';
 import type { Root } from '../retain/root.js';
+import { type CopyProgress, noting } from './copy-blobs.js';
+import { someOf } from './left-out.js';
 import { allBlobs } from './moment.js';
-import { findNeeded, type RootKinds } from './needed-set.js';
+import { describeLack, findNeeded, type Lack } from './needed-set.js';
+import { type VerifyParts, verifyBlobs } from './verify-blobs.js';
 
 /** The name that all backups of a place have. */
 const backupName = 'backup';
 const ownerKey = textKey('backup/of');
+/** Exists from the beginning of a backup until its prune is over. */
+const unfinishedKey = textKey('backup/unfinished');
 
 /** What backups are kept in. */
 export interface PlaceStore {
   readonly store: BlobStore;
   readonly kv: KvStore;
-  /** What can be noted beside the blobs; undefined where it cannot. */
-  readonly notes?: NoteStore | undefined;
+  /** The blobs that are known to be damaged, which `store.list` leaves out; undefined where none are recorded. */
+  listDamaged?(options: ListOptions): Promise<Digest[]>;
+  /** Reading it costs money. */
+  readonly isRemote?: true;
   /** It was made for backups, so that whatever it has is of one, also if that was broken off. */
   readonly isForBackups?: true;
   /** Gives back the space of what was deleted. */
@@ -39,13 +46,15 @@ export interface PlaceStore {
 export interface BackupPlaceParts extends PlaceStore {
   readonly clock: Clock;
   readonly random: Random;
-  readonly kinds: RootKinds;
+  readonly kinds: DataKinds;
 }
 
 export class BackupPlace {
   readonly store: BlobStore;
   readonly #parts: BackupPlaceParts;
   readonly #names: TreeNames;
+  /** An earlier run was interrupted, and may have left blobs that no backup needs. */
+  #hasLeftovers = false;
 
   private constructor(parts: BackupPlaceParts) {
     const { kv } = parts;
@@ -93,6 +102,71 @@ export class BackupPlace {
     await kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeJsonRow({ version: 1, cluster }) }] });
   }
 
+  /** To be called before blobs are copied. */
+  async begin(): Promise<void> {
+    const { kv } = this.#parts;
+    this.#hasLeftovers = (await kv.get(unfinishedKey)) !== undefined;
+    if (!this.#hasLeftovers) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
+  }
+
+  /** To be called after the backup was added, and older ones were pruned. Deletes what interrupted runs have left. */
+  async finish(): Promise<void> {
+    if (this.#hasLeftovers) await this.deleteLeftovers();
+    await this.#parts.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
+  }
+
+  /** Deletes the blobs that no backup needs, and returns how many. None while a damaged backup may need any blob. */
+  deleteLeftovers(): Promise<number> {
+    return this.#collect().catch((error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      return 0;
+    });
+  }
+
+  /**
+   * Reads a share of a directory again, another one for each backup, and checks that the files of the other blobs exist. Returns the
+   * blobs that are damaged, also those that were known to be.
+   */
+  async verifySome(signal: AbortSignal): Promise<Digest[]> {
+    const { store } = this;
+    const known = await this.#knownDamaged();
+    if (this.#parts.isRemote) return known;
+    const needed = Math.ceil((await store.usage()).bytes / limits.backupVerifiedBytes);
+    const sharesCount = Math.max(1, Math.min(needed, limits.backupVerifyRoundsCountMax));
+    const share = ((await this.list().next()).value?.version ?? 0) % sharesCount;
+    const reads: VerifyParts['reads'] = (hash) => hash[0]! % sharesCount === share;
+    return [...known, ...(await verifyBlobs({ store, signal, reads }, allBlobs(store)))];
+  }
+
+  /** Reads all blobs. Returns those that are damaged, and one error for them and for each backup that is found to lack a blob. */
+  async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
+    const { store, kv, kinds } = this.#parts;
+    progress.expect((await store.usage()).bytes);
+    const [listed, unusable] = [new HashSet(), new HashSet()];
+    const known = await this.#knownDamaged();
+    const damaged = [...known, ...(await verifyBlobs({ store, signal, progress }, noting(allBlobs(store), listed)))];
+    for (const { hash } of damaged) unusable.add(hash);
+    const lacks: Lack[] = [];
+    const present = { has: (hash: BlobHash) => listed.has(hash) && !unusable.has(hash) };
+    await findNeeded({ store, kv, kinds, present, onLack: (lack) => void lacks.push(lack) });
+    const errors: CairnError[] = [];
+    if (damaged.length > 0) {
+      const names = someOf(damaged.map(({ hash }) => formatHash(hash)));
+      errors.push(
+        new CairnError('corrupt', `damaged: ${names}; the next backup copies again those that the server has`),
+      );
+    }
+    for (const lack of lacks) errors.push(await describeLack(lack, 'cannot be restored'));
+    return { damaged, errors };
+  }
+
+  async #knownDamaged(): Promise<Digest[]> {
+    const { listDamaged: list } = this.#parts;
+    const damaged: Digest[] = [];
+    if (list !== undefined) for await (const digest of allBlobs({ list })) damaged.push(digest);
+    return damaged;
+  }
+
   /** Adds a backup, all of whose blobs are there. */
   add(added: Pick<NamedTree, 'tree' | 'host' | 'itemCount' | 'fileBytes'>): Promise<NamedTree> {
     return this.#names.set({ ...added, name: backupName }, async () => {});
@@ -133,7 +207,7 @@ export class BackupPlace {
     return 0;
   }
 
-  async #collect(): Promise<void> {
+  async #collect(): Promise<number> {
     const { store, kv, kinds, compact } = this.#parts;
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);
@@ -148,18 +222,22 @@ export class BackupPlace {
       const what = await unreadable[0].describe(emptyDigest.hash);
       throw new CairnError('corrupt', `${what} is damaged, so that it is not known which blobs can go`);
     }
-    let unneeded: BlobHash[] = [];
+    let count = 0;
+    let unneeded = (await this.#knownDamaged()).map(({ hash }) => hash).filter((hash) => !needed.has(hash));
     const deleteSome = async () => {
       const some = unneeded;
       unneeded = [];
+      count += some.length;
       if (some.length > 0) await store.delete(some);
     };
     for await (const { hash } of allBlobs(store)) {
       if (!needed.has(hash)) unneeded.push(hash);
-      if (unneeded.length === limits.collectedAtOnceCountMax) await deleteSome();
+      if (unneeded.length >= limits.collectedAtOnceCountMax) await deleteSome();
     }
     await deleteSome();
     await compact();
+    this.#hasLeftovers = false;
+    return count;
   }
 
   close(): Promise<void> {

@@ -9,6 +9,7 @@ import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError, type ErrorCode } from '../base/errors.js';
 import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
+import type { HashSet } from '../retain/hash-set.js';
 
 /** Undefined: the blob is missing. An error: it is there, and cannot be read. */
 type Loss = CairnError | undefined;
@@ -42,7 +43,7 @@ export interface Copied {
   readonly bytes: number;
 }
 
-export async function copyBlobs(parts: CopyParts, digests: AsyncIterable<Digest>): Promise<Copied> {
+export async function copyBlobs(parts: CopyParts, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
   const batches = batchesOf(digests);
   const total = { blobs: 0, bytes: 0 };
   const copy = async () => {
@@ -61,6 +62,14 @@ export async function copyBlobs(parts: CopyParts, digests: AsyncIterable<Digest>
   };
   await allDone(Array.from({ length: limits.backupCopiesAtOnceCountMax }, copy));
   return total;
+}
+
+/** Passes the digests on, and adds each to `hashes`. */
+export async function* noting(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
+  for await (const digest of digests) {
+    hashes.add(digest.hash);
+    yield digest;
+  }
 }
 
 /** Stores blobs that are in memory. Fails as the first of them does that fails. */
@@ -92,7 +101,7 @@ export function readerOf(store: Pick<BlobStore, 'open'>): BlobReader {
 }
 
 /** A blob that is larger than `batchReadBytesMax` is alone in its batch. */
-async function* batchesOf(digests: AsyncIterable<Digest>): AsyncGenerator<Digest[], undefined> {
+async function* batchesOf(digests: AsyncIterable<Digest> | Iterable<Digest>): AsyncGenerator<Digest[], undefined> {
   let batch: Digest[] = [];
   let bytes = 0;
   for await (const digest of digests) {

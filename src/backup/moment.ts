@@ -6,8 +6,10 @@ import type { BlobStore } from '../base/blob-store.js';
 import { type Digest, hashHex } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { allRows } from '../meta/all-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import type { NamedTree } from '../named-tree/tree-name-rows.js';
+import type { StoreView } from '../retain/data-kind.js';
 import { nodesOf } from '../tree/node-source.js';
 import type { FileItem } from '../tree/tree-item.js';
 import { TreeReader } from '../tree/tree-reader.js';
@@ -71,6 +73,10 @@ export class Moment {
       return new MomentRows(store, pages);
     };
     return new Moment(reader, await rowsIn('metadata'), await rowsIn('notes'));
+  }
+
+  get view(): StoreView {
+    return { kv: this.rows, notes: () => allRows(this.notes), standaloneBlobs: () => this.blobs('kept') };
   }
 
   blobs(folder: 'kept' | 'parts'): AsyncGenerator<Digest> {

@@ -1,22 +1,18 @@
 // All that the roots of some metadata need, at one moment at which nothing changes: neither the metadata nor the blobs.
 
 import type { BlobStore } from '../base/blob-store.js';
-import { type BlobHash, emptyDigest, hashesEqual } from '../base/digest.js';
+import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
 import type { KvStore } from '../meta/kv.js';
+import type { DataKinds } from '../retain/data-kind.js';
 import { HashSet } from '../retain/hash-set.js';
-import type { Marks, Root, RootKind } from '../retain/root.js';
+import type { Marks, Root } from '../retain/root.js';
 import { rootRows } from '../retain/root-rows.js';
-
-/** Makes the kinds of roots that there are, for blobs and metadata of any kind. */
-export type RootKinds = (parts: {
-  readonly store: Pick<BlobStore, 'open'>;
-  readonly kv: Pick<KvStore, 'get'>;
-}) => RootKind[];
 
 export interface NeededSetParts {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'get' | 'range'>;
-  readonly kinds: RootKinds;
+  readonly kinds: DataKinds;
   /** The blobs that there are. */
   readonly present: Pick<HashSet, 'has'>;
   /** Told of a root that lacks something. Others that need the same are passed over. */
@@ -52,8 +48,14 @@ export async function findNeeded({ store, kv, kinds, present, onLack }: NeededSe
     const isWhole = await root.mark(marks);
     if (lacking !== undefined || !isWhole) onLack({ root, blob: lacking, mayNeedAny: !isWhole });
   };
-  for (const kind of kinds({ store, kv })) {
+  for (const kind of kinds.roots({ store, kv })) {
     for await (const items of rootRows(kv, kind.prefix)) await Promise.all(items.map((item) => mark(kind.root(item))));
   }
   return needed;
+}
+
+/** `outcome` continues a sentence about the root. */
+export async function describeLack({ root, blob }: Lack, outcome: string): Promise<CairnError> {
+  const lost = blob === undefined ? 'its list of blobs makes no sense' : `${formatHash(blob)} is missing or damaged`;
+  return new CairnError('corrupt', `${await root.describe(blob ?? emptyDigest.hash)} ${outcome}: ${lost}`);
 }

@@ -1,33 +1,34 @@
-// Makes an empty store what another was when a backup was taken. What is there from a restoration that was broken off stays.
+// Makes an empty store what another was when a backup was taken. What an interrupted restore has copied stays.
 
 import type { BlobStore } from '../base/blob-store.js';
-import { toHash } from '../base/digest.js';
+import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { NoteStore } from '../base/note-store.js';
-import { fileKeys } from '../file/file-rows.js';
 import { allRows } from '../meta/all-rows.js';
-import { compareKeys, isInRange, isOfAccounts, prefixRange } from '../meta/keys.js';
+import { compareKeys } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { TxnWriter } from '../meta/txn-writer.js';
-import { isMade } from './backed-up-rows.js';
-import { type CopyProgress, copyBlobs, readerOf } from './copy-blobs.js';
+import type { DataKinds } from '../retain/data-kind.js';
+import { HashSet } from '../retain/hash-set.js';
+import { type CopyProgress, copyBlobs, noting, readerOf } from './copy-blobs.js';
+import { someOf } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
 import type { Moment } from './moment.js';
-
-/** They stay when all files are deleted, and say nothing of names. */
-const counts = prefixRange(fileKeys.counts());
+import { describeLack, findNeeded, type Lack } from './needed-set.js';
 
 export interface RestoreTarget {
   readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
-  /** Undefined where nothing is noted beside the blobs, or nobody can reach it. */
-  readonly notes?: Pick<NoteStore, 'write'> | undefined;
+  readonly notes: Pick<NoteStore, 'write'>;
   /** A running server keeps its own accounts, and its own place among others. */
   readonly isRunning: boolean;
+  /** Called when the restore is going to change the target. */
+  onBegin?(): Promise<void>;
 }
 
 export interface RestoreParts {
   readonly moment: Moment;
+  readonly kinds: DataKinds;
   /** Has the blobs of the backup. */
   readonly from: Pick<BlobStore, 'open'>;
   readonly to: RestoreTarget;
@@ -35,28 +36,45 @@ export interface RestoreParts {
   readonly progress: CopyProgress;
 }
 
-/** Returns how many blobs were lost. `failed_precondition` if there are other names or accounts. */
-export async function restoreAll({ moment, from, to, signal, progress }: RestoreParts): Promise<number> {
-  const takes = (key: Uint8Array) => !to.isRunning || (isMade(key) && !isOfAccounts(key));
+/** Returns what the backup has lost, or never had whole. `failed_precondition` if there are other names or accounts. */
+export async function restoreAll(parts: RestoreParts): Promise<CairnError[]> {
+  const { moment, kinds, from, to, signal, progress } = parts;
+  const takes = (key: Uint8Array) => !to.isRunning || kinds.isPortable(key);
   for await (const { key, value } of allRows(to.kv)) {
-    if (isMade(key) && takes(key) && !isInRange(key, counts)) await refuseOther(moment, key, value);
+    if (kinds.isContent(key) && takes(key)) await refuseOther(moment, key, value);
   }
-  let lostCount = 0;
-  const onLost = () => {
-    lostCount++;
+  await to.onBegin?.();
+  const [listed, lost] = [new HashSet(), new HashSet()];
+  const lostNames: string[] = [];
+  const onLost = ({ hash }: Digest) => {
+    lost.add(hash);
+    lostNames.push(formatHash(hash));
   };
   const copy = { from: readerOf(from), to: to.store, signal, progress, onLost };
-  await copyBlobs({ ...copy, part: undefined }, moment.blobs('kept'));
-  await copyBlobs({ ...copy, part: true }, moment.blobs('parts'));
+  await copyBlobs({ ...copy, part: undefined }, noting(moment.blobs('kept'), listed));
+  await copyBlobs({ ...copy, part: true }, noting(moment.blobs('parts'), listed));
   for await (const page of pagesOf(allRows(moment.notes))) {
-    await to.notes?.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
+    await to.notes.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
   }
   // Names come last, so that nobody finds one whose blobs are not there yet.
   const writer = new TxnWriter(to.kv);
   for await (const { key, value } of allRows(moment.rows))
     if (takes(key)) await writer.add({ kind: 'put', key, value });
   await writer.end();
-  return lostCount;
+
+  const lacks: Lack[] = [];
+  const present = { has: (hash: BlobHash) => listed.has(hash) && !lost.has(hash) };
+  await findNeeded({ store: from, kv: moment.rows, kinds, present, onLack: (lack) => void lacks.push(lack) });
+  const losses = lostNames.length > 0 ? [damagedInBackup(lostNames)] : [];
+  for (const lack of lacks) losses.push(await describeLack(lack, 'is not restored as a whole'));
+  return losses;
+}
+
+function damagedInBackup(blobs: readonly string[]): CairnError {
+  return new CairnError(
+    'corrupt',
+    `damaged in the backup, and missing now: ${someOf(blobs)}; all others were restored`,
+  );
 }
 
 async function refuseOther({ rows }: Moment, key: Uint8Array, value: Uint8Array): Promise<void> {

@@ -6,7 +6,7 @@ import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { decodeFileRow, fileKeys } from '../file/file-rows.js';
+import { decodeFileRow, decodeVersionRow, fileKeys } from '../file/file-rows.js';
 import { readFile } from '../file/read-file.js';
 import { decodeTreeName, decodeVersion, treeNameKeys } from '../named-tree/tree-name-rows.js';
 import { parseTreeReference, type TreeReference } from '../named-tree/tree-reference.js';
@@ -22,6 +22,7 @@ export interface BackedUpTree {
 }
 
 export interface BackedUpFile {
+  readonly name: string;
   readonly size: number;
   readonly contentType: string | undefined;
   pieces(): AsyncGenerator<Uint8Array>;
@@ -56,17 +57,26 @@ function referenceIn(text: string): TreeReference | undefined {
   }
 }
 
-/** The newest version of the file that had exactly this name. */
+/** The newest version of the file that had exactly this name, or else that of a number, as in `film@3`. */
 export async function findFile(
   store: Pick<BlobStore, 'open'>,
   { rows }: Moment,
-  name: string,
+  text: string,
   clock: Clock,
 ): Promise<BackedUpFile | undefined> {
-  const row = await rows.get(fileKeys.byName(name));
-  if (row === undefined) return undefined;
-  const { manifest, contentType } = decodeFileRow(row.value).latest;
+  const found = await findVersion(rows, text);
+  if (found === undefined) return undefined;
+  const { name, manifest, contentType } = found;
   const range = { start: 0, end: manifest.bytes };
   const budget = new ByteBudget(limits.readBytesMax);
-  return { size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };
+  return { name, size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };
+}
+
+async function findVersion(rows: Moment['rows'], text: string) {
+  const exact = await rows.get(fileKeys.byName(text));
+  if (exact !== undefined) return { ...decodeFileRow(exact.value).latest, name: text };
+  const [, name, number] = /^(.+)@([1-9]\d{0,14})$/.exec(text) ?? [];
+  const file = name === undefined ? undefined : await rows.get(fileKeys.byName(name));
+  const version = file && (await rows.get(fileKeys.version(decodeFileRow(file.value).fileId, Number(number))));
+  return version && { ...decodeVersionRow(version.value), name: name! };
 }

@@ -4,23 +4,26 @@
 // that was broken off, is not copied again. Only a whole backup gets its name.
 
 import type { Clock } from '../base/clock.js';
-import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../base/digest.js';
+import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { NamedTree } from '../named-tree/tree-name-rows.js';
+import type { DataKinds } from '../retain/data-kind.js';
 import { HashSet } from '../retain/hash-set.js';
 import { buildTree } from '../tree/build-tree.js';
 import { backedUpRows } from './backed-up-rows.js';
 import type { BackupPlace } from './backup-place.js';
 import { BlobGatherer } from './blob-gatherer.js';
-import { type BlobReader, type CopyParts, type CopyProgress, copyBlobs } from './copy-blobs.js';
+import { type BlobReader, type CopyParts, type CopyProgress, copyBlobs, noting } from './copy-blobs.js';
+import { someOf } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { allBlobs, encodeAbout, itemOf, Moment } from './moment.js';
 import { MomentRows } from './moment-rows.js';
-import { findNeeded, type Lack, type RootKinds } from './needed-set.js';
+import { describeLack, findNeeded, type Lack } from './needed-set.js';
 
 /** A running server, as an admin sees it. */
 export interface BackupSource extends BlobReader {
@@ -41,7 +44,7 @@ export interface BackupSource extends BlobReader {
 export interface TakeBackupParts {
   readonly source: BackupSource;
   readonly place: BackupPlace;
-  readonly kinds: RootKinds;
+  readonly kinds: DataKinds;
   readonly clock: Pick<Clock, 'now'>;
   /** What this machine is called. */
   readonly host: string;
@@ -55,6 +58,7 @@ export async function takeBackup(parts: TakeBackupParts): Promise<NamedTree> {
   const { source, place, host, onLoss } = parts;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await place.belongTo(cluster);
+  await place.begin();
   for (let round = 1; ; round++) {
     let isHeld = true;
     const release = await source.holdAll(() => {
@@ -94,7 +98,7 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
     await made.finish();
     return pages;
   };
-  const metadata = await storePages(backedUpRows(source.kv, await currentRevision(source.kv)));
+  const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)));
   const notes = await storePages(source.notes());
   const listed = new HashSet();
   const unreadable: BlobHash[] = [];
@@ -112,12 +116,18 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
   const lacks: Lack[] = [];
   const kv = new MomentRows(store, metadata);
   const needed = await findNeeded({ store, kv, kinds, present, onLack: (lack) => void lacks.push(lack) });
+  for await (const { value } of allRows(new MomentRows(store, notes))) {
+    // If it is missing, it was evicted, or its key has got another value since.
+    const blob = kinds.referenceIn(value);
+    if (blob !== undefined) needed.add(blob);
+  }
   const { carried, lost } = await findDamaged(parts, { listed, present, needed });
   const isKept = (hash: BlobHash) => (listed.has(hash) && !listedParts.has(hash)) || carried.standalone.has(hash);
-  for (const hash of lost) if (!needed.has(hash)) unreadable.push(hash);
+  const lacking = new Set(lacks.map(({ blob }) => blob && hashKey(blob)));
+  for (const hash of lost) if (!lacking.has(hashKey(hash))) unreadable.push(hash);
   const losses = unreadable.length > 0 ? [cannotRead(unreadable)] : [];
   if (carried.all.length > 0) losses.push(carriedOver(carried.all));
-  for (const lack of lacks) losses.push(await lossOf(lack));
+  for (const lack of lacks) losses.push(await describeLack(lack, 'is not backed up as a whole'));
   const about = await made.add(encodeAbout({ version: 1, cluster, taken }));
   const blobs = { isKept, needed, metadata, notes, about };
   const root = await buildTree(itemsOf(place, blobs), async (digest, bytes) => void (await made.add(bytes, digest)));
@@ -159,13 +169,6 @@ async function* standaloneInNewest(place: BackupPlace): AsyncGenerator<Digest> {
   }
 }
 
-async function* noting(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
-  for await (const digest of digests) {
-    hashes.add(digest.hash);
-    yield digest;
-  }
-}
-
 interface BackedUp {
   readonly about: Digest;
   readonly metadata: readonly Digest[];
@@ -186,23 +189,11 @@ async function* itemsOf({ store }: BackupPlace, { about, isKept, needed, ...page
   for await (const digest of allBlobs(store)) if (isPart(digest.hash)) yield itemOf.part(digest);
 }
 
-async function lossOf({ root, blob }: Lack): Promise<CairnError> {
-  const lost = blob === undefined ? 'its list of blobs makes no sense' : `${formatHash(blob)} is missing or damaged`;
-  return new CairnError(
-    'corrupt',
-    `${await root.describe(blob ?? emptyDigest.hash)} is not backed up as a whole: ${lost}`,
-  );
-}
-
 function cannotRead(blobs: readonly BlobHash[]): CairnError {
-  return new CairnError('corrupt', `not backed up, since the server cannot read it: ${someOf(blobs)}`);
+  return new CairnError('corrupt', `not backed up, since the server cannot read it: ${someOf(blobs.map(formatHash))}`);
 }
 
 function carriedOver(blobs: readonly BlobHash[]): CairnError {
   const advice = 'the backup keeps its earlier copy, which `cairn restore PLACE DIGEST` gives back';
-  return new CairnError('corrupt', `damaged on the server: ${someOf(blobs)}; ${advice}`);
-}
-
-function someOf(blobs: readonly BlobHash[]): string {
-  return formatHash(blobs[0]!) + (blobs.length > 1 ? ` and ${blobs.length - 1} more` : '');
+  return new CairnError('corrupt', `damaged on the server: ${someOf(blobs.map(formatHash))}; ${advice}`);
 }

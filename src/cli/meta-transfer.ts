@@ -6,7 +6,7 @@
 import { CairnError } from '../base/errors.js';
 import { refuseInnerCluster } from '../cluster/nested-clusters.js';
 import { allRows } from '../meta/all-rows.js';
-import { compareKeys, everyKey, isOfAccounts, isOfBucket, keyName } from '../meta/keys.js';
+import { compareKeys, everyKey, isOfAccounts, isOfBucket } from '../meta/keys.js';
 import type { KvStore, Operation } from '../meta/kv.js';
 import { TxnWriter } from '../meta/txn-writer.js';
 import { bytesOf, fieldsOf, parseJson, showBytes } from './meta-text.js';
@@ -116,11 +116,10 @@ async function* differencesOf(from: KvStore, to: KvStore): AsyncGenerator<Operat
 
 /** All that names need, and nothing about the machines. In order, and all of one revision. */
 async function* namesIn(kv: KvStore): AsyncGenerator<Pair, undefined> {
-  for await (const row of allRows(kv)) if (!stays(row.key) && !isOfMachines(row.key)) yield row;
+  const { dataKinds } = await import('../server/data-kinds.js');
+  for await (const row of allRows(kv)) if (dataKinds.isPortable(row.key)) yield row;
   return undefined;
 }
-
-const isOfMachines = (key: Uint8Array) => /^(cluster|retain)\//.test(keyName(key));
 
 /** The pairs in order. Throws `invalid_argument` if a key is repeated or out of order, or if the file is not whole. */
 async function* readPairs(path: string): AsyncGenerator<Pair> {

@@ -7,6 +7,7 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { CairnClient } from '../client/cairn-client.js';
 import { RemoteStore } from '../client/remote-store.js';
+import { damagedAt } from './damaged-blobs.js';
 
 /** Reads a server's blobs. */
 export function readerAt(client: CairnClient, signal: AbortSignal): BlobReader {
@@ -34,11 +35,27 @@ export async function moveBlobs(
   return { blobs: kept.blobs + parts.blobs, bytes: kept.bytes + parts.bytes };
 }
 
-async function* keptBlobs(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
+export async function* keptBlobs(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {
   for await (const page of pagesOf(client.list({ signal }))) {
     const stats = await client.stat(page.map(hashOf), { withoutParts: true, signal });
     yield* page.filter((_, index) => stats[index] !== undefined);
   }
+}
+
+/** Gives the other server the keys of build tools and the SHA-256 aliases. */
+export async function moveNotes(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
+  const [source, target] = await Promise.all([from.retention(), to.retention()]);
+  for await (const page of pagesOf(source.notes({ signal }))) await target.writeNotes(page, { signal });
+}
+
+/** The blobs that are damaged on the first server, and that the other one lacks. */
+export async function findUnmoved(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<Digest[]> {
+  const unmoved: Digest[] = [];
+  for await (const page of pagesOf(damagedAt(from, signal))) {
+    const there = await to.stat(page.map(hashOf), { signal });
+    unmoved.push(...page.filter((_, index) => there[index] === undefined));
+  }
+  return unmoved;
 }
 
 /** Fails with `failed_precondition` if the other server lacks one of the first one's blobs. */
@@ -55,10 +72,10 @@ export async function checkCopies(from: CairnClient, to: CairnClient, signal: Ab
   return count;
 }
 
-async function* pagesOf(digests: AsyncIterable<Digest>): AsyncGenerator<Digest[]> {
-  let page: Digest[] = [];
-  for await (const digest of digests) {
-    page.push(digest);
+async function* pagesOf<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {
+  let page: T[] = [];
+  for await (const item of items) {
+    page.push(item);
     if (page.length < limits.batchItemsCountMax) continue;
     yield page;
     page = [];

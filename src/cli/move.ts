@@ -3,6 +3,8 @@
 
 import type { Command } from 'commander';
 import type { Copied } from '../backup/copy-blobs.js';
+import { findLeftOut, someOf } from '../backup/left-out.js';
+import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { CairnClient } from '../client/cairn-client.js';
 import type { ServerNode } from '../client/cluster-client.js';
@@ -11,11 +13,13 @@ import { addSharedOptions, type CommandContext, runCommand } from './command/com
 import { connection } from './command/connection.js';
 import { count, formatBytes } from './command/format.js';
 import { copyNames, hasOwnNames } from './meta-transfer.js';
-import { checkCopies, moveBlobs } from './move-blobs.js';
+import { checkCopies, findUnmoved, moveBlobs, moveNotes } from './move-blobs.js';
+import { viewOf } from './server-view.js';
 
 interface MoveFlags {
   readonly toToken?: string;
   readonly replace?: boolean;
+  readonly withoutAccounts?: boolean;
 }
 
 export function addMoveCommand(program: Command): void {
@@ -25,13 +29,15 @@ export function addMoveCommand(program: Command): void {
     )
     .argument('<server>', 'address of the other server')
     .option('--replace', 'drop the names that the other server has of its own')
+    .option('--without-accounts', 'do not fail for accounts that the other server lacks: it keeps its own')
     .option('--to-token <token>', 'present this token to the other server')
     .action((server: string, flags: MoveFlags, command: Command) =>
       runCommand(command, (context) => move(context, server, flags)),
     );
 }
 
-async function move(context: CommandContext, server: string, { toToken, replace = false }: MoveFlags): Promise<void> {
+async function move(context: CommandContext, server: string, flags: MoveFlags): Promise<void> {
+  const { toToken, replace = false, withoutAccounts = false } = flags;
   const { client, signal, output, json } = context;
   const { url, urls, options } = await connection({ server, ...(toToken !== undefined && { token: toToken }) });
   const to = connect(urls, options);
@@ -50,24 +56,40 @@ async function move(context: CommandContext, server: string, { toToken, replace 
     const release = await (await to.retention()).holdParts({ signal });
     // The second time there is only what has come during the first.
     let copied = sum(await copy(context, to), await copy(context, to));
+    await moveNotes(client, to, signal);
     // Somebody may have begun to use the other server meanwhile.
     await refuseOwnNames();
     await withoutWrites(context, async () => {
       copied = sum(copied, await copy(context, to));
+      await moveNotes(client, to, signal);
       let changed = 0;
       // Names may change until all clients have gone to the other server.
       for (let more = 1; more > 0; changed += more) more = await copyNames(names, newNames, signal);
       const checked = await checkCopies(client, to, signal);
+      const leftOut = await findMissing(context, to, withoutAccounts);
       release();
+      for (const error of leftOut) context.fail(error);
+      const has = leftOut.length === 0 ? 'everything' : 'everything else';
       if (json) output.line(JSON.stringify({ ...copied, checked, names: changed }));
       else {
         output.line(`${count(copied.blobs, 'blob', 'blobs')} copied, ${formatBytes(copied.bytes)}; ${checked} checked`);
-        output.line(`${url} has everything: restart it, and send all clients there. The old server takes nothing new`);
+        output.line(`${url} has ${has}: restart it, and send all clients there. The old server takes nothing new`);
       }
     });
   } finally {
     to.close();
   }
+}
+
+/** What the other server cannot be given. */
+async function findMissing({ client, signal }: CommandContext, to: CairnClient, withoutAccounts: boolean) {
+  const { dataKinds } = await import('../server/data-kinds.js');
+  const errors = withoutAccounts
+    ? []
+    : await findLeftOut(dataKinds, await viewOf(client, signal), await viewOf(to, signal));
+  const damaged = (await findUnmoved(client, to, signal)).map(({ hash }) => formatHash(hash));
+  if (damaged.length > 0) errors.push(new CairnError('corrupt', `damaged here, and so not moved: ${someOf(damaged)}`));
+  return errors;
 }
 
 async function refuseSame(client: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {

@@ -180,6 +180,18 @@ export class RetentionClient {
     }
   }
 
+  /** Adds notes that `notes` has yielded, here or on another server. An alias that exists stays, and so does a later value of a key. */
+  async writeNotes(notes: readonly NotedName[], { signal }: CallOptions = {}): Promise<void> {
+    for (const run of inRunsOf(notes, limits.notesInAnswerCountMax)) {
+      await called(this.#service.writeNotes({ notes: [...run] }, signal && { signal }));
+    }
+  }
+
+  /** Throws `failed_precondition` while the server does not trust its metadata, because it has gone back in time or was replaced. */
+  async checkMetadata({ signal }: CallOptions = {}): Promise<void> {
+    await called(this.#service.checkMetadata({}, signal && { signal }));
+  }
+
   /** Removes one pin, or without a hash all pins of the name. Throws `not_found` if there is none. */
   async unpin(name: string, hash?: HashInput, { signal }: CallOptions = {}): Promise<void> {
     const which = hash === undefined ? {} : { hash: hashArgument(hash, 'hash') };

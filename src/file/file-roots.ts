@@ -6,27 +6,22 @@ import { type ManifestBuilder, savedNodes } from '../chunk/manifest-builder.js';
 import type { ManifestNode } from '../chunk/manifest-node.js';
 import { manifestNodes } from '../chunk/manifest-nodes.js';
 import { keyText } from '../meta/keys.js';
-import type { KvStore } from '../meta/kv.js';
+import type { RootParts } from '../retain/data-kind.js';
 import type { Marks, Need, RootKind } from '../retain/root.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
 import { decodeUploadRow, uploadKeys } from './upload-rows.js';
-
-export interface FileRootsParts {
-  readonly store: Pick<BlobStore, 'open'>;
-  readonly kv: Pick<KvStore, 'get'>;
-}
 
 const versionsPrefix = Buffer.from(fileKeys.allVersions()).toString();
 const sessionsPrefix = Buffer.from(uploadKeys.sessions()).toString();
 const chunksPrefix = Buffer.from(uploadKeys.allChunks()).toString();
 
-export function fileRoots({ store, kv }: FileRootsParts): RootKind[] {
+export function fileRoots({ store, kv }: RootParts): RootKind {
   const idOf = (key: Uint8Array) => keyText(key).slice(versionsPrefix.length).split('/')[0]!;
   const nameOf = async (fileId: string) => {
     const file = await kv.get(fileKeys.byId(fileId));
     return file === undefined ? fileId : decodeFileRow(file.value).name;
   };
-  const versions: RootKind = {
+  return {
     prefix: versionsPrefix,
     // A group has the files whose ids, which are random, begin with the same five digits after `f_`: one of a million, so that few
     // others are read again when it is deleted, and never more groups than a million.
@@ -42,6 +37,9 @@ export function fileRoots({ store, kv }: FileRootsParts): RootKind[] {
       };
     },
   };
+}
+
+export function uploadRoots({ store, kv }: RootParts): RootKind[] {
   const uploads: RootKind = {
     prefix: chunksPrefix,
     groupOf: () => chunksPrefix,
@@ -71,7 +69,7 @@ export function fileRoots({ store, kv }: FileRootsParts): RootKind[] {
       };
     },
   };
-  return [versions, uploads, tails];
+  return [uploads, tails];
 }
 
 /** What versions of files need, by the roots of their manifests. */

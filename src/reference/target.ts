@@ -31,3 +31,7 @@ export function encodeAlias(blob: Digest): Uint8Array {
 export function isUnclassifiedAlias(note: Uint8Array): boolean {
   return note.length === targetBytes;
 }
+
+export function isAlias(note: Uint8Array): boolean {
+  return note.length === targetBytes || note.length === targetBytes + 1;
+}

@@ -4,10 +4,12 @@
 import type { RetentionParts as RetentionCalls } from '../api/rpc/retention-service.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { BlobHash } from '../base/digest.js';
+import { CairnError } from '../base/errors.js';
 import { GatheringStore } from '../base/gathering-store.js';
 import { BucketStore } from '../bucket/bucket-store.js';
 import { LocalStore } from '../cas/local-store.js';
 import { Pins } from '../pin/pins.js';
+import { mergeNotes } from '../reference/merge-notes.js';
 import { ReferencedBlobs, withReferences } from '../reference/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../reference/unclassified-blobs.js';
 import { NeededBlobs } from '../retain/needed-blobs.js';
@@ -18,8 +20,8 @@ import { UsageMeter } from '../retain/usage.js';
 import type { Closers } from './closers.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './compose-collector.js';
 import type { Copies } from './compose-copies.js';
+import { dataKinds } from './data-kinds.js';
 import { type Cache, type CacheParts, evictedBucket, promising } from './open-cache.js';
-import { rootKinds } from './root-kinds.js';
 import type { SharedNumbers } from './share-with-worker.js';
 
 export interface RetentionParts
@@ -56,7 +58,7 @@ export function hasNotes(store: BlobStore): store is LocalStore | BucketStore {
 export async function composeRetention(parts: RetentionParts): Promise<RetentionComposition> {
   const { kv, clock, own, copies, cache, numbers, closers } = parts;
   const blobs = copies?.store ?? new GatheringStore(own);
-  const kinds = rootKinds({ store: blobs, kv });
+  const kinds = dataKinds.roots({ store: blobs, kv });
   const byMetadata = new NeededBlobs({ kv, clock, kinds });
   const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
@@ -104,6 +106,11 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
       usage: new UsageMeter({ kv, store: blobs, kinds }),
       ...{ whatNeeds, listNotes, unclassified },
+      async writeNotes(notes) {
+        if (!hasNotes(own)) throw new CairnError('failed_precondition', 'the store of this server keeps no notes');
+        await mergeNotes(copies?.isReplicated ? copies.clusterNotes.replicated : own.notes, notes);
+      },
+      checkMetadata: () => guard.verify(),
       async beginHold(ofAll) {
         const ends = [holds.begin(ofAll), await copies?.shareHold()];
         return () => {

@@ -1,5 +1,6 @@
 // Opens the store in a data directory on this machine's disk, as the configuration says.
 
+import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -43,6 +44,14 @@ export async function refuseBucket(data: string): Promise<void> {
   throw new CairnError(
     'failed_precondition',
     `the blobs of ${data} are in an object store: say which with --store, and all other flags of its server`,
+  );
+}
+
+/** Whether the file system, or the directory's mode, keeps this process from writing there. */
+export function isReadOnly(data: string): Promise<boolean> {
+  return access(data, constants.W_OK).then(
+    () => false,
+    () => true,
   );
 }
 

@@ -13,6 +13,7 @@ import { LocalStore } from '../cas/local-store.js';
 import type { IndexHome } from '../cas/rows/index-db.js';
 import { lateIndexHome } from '../cas/rows/late-index.js';
 import type { KnownMetadataPlace } from '../retain/known-metadata.js';
+import { refuseUnfinishedRestore } from './backup/unfinished-restore.js';
 import type { ServerConfig } from './config.js';
 import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
 import { trackProgress } from './metadata-progress.js';
@@ -34,9 +35,10 @@ export interface OpenedStores {
   readonly knownMetadata?: KnownMetadataPlace;
 }
 
-/** For a server: refuses to collect on the word of metadata that has gone back in time, and records how far it comes. */
+/** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
 export async function openServedStores(parts: OpenStoresParts): Promise<OpenedStores> {
   const { config, logger } = parts;
+  if (config.store === undefined) await refuseUnfinishedRestore(config.data);
   const opened = await openStores(parts);
   if (config.store !== undefined) return opened;
   const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');

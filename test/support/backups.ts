@@ -13,7 +13,7 @@ import { MemoryStore } from '../../src/cas/memory-store.js';
 import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import { rootKinds } from '../../src/server/root-kinds.js';
+import { dataKinds } from '../../src/server/data-kinds.js';
 import { openMemoryKv, openRetained } from './retained.js';
 
 export type Original = Awaited<ReturnType<typeof openOriginal>>;
@@ -35,7 +35,7 @@ export async function openPlaceIn(given?: PlaceStore): Promise<BackupPlace> {
     ...(given ?? (await inMemory())),
     clock: systemClock,
     random: systemRandom,
-    kinds: rootKinds,
+    kinds: dataKinds,
   });
 }
 
@@ -60,7 +60,7 @@ export async function backUp(original: Original, place: BackupPlace, options: Ba
       async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),
-    ...{ place, kinds: rootKinds, clock: systemClock, host: 'here', signal },
+    ...{ place, kinds: dataKinds, clock: systemClock, host: 'here', signal },
     progress: {
       expect: () => {},
       advance: (bytes) => {
@@ -96,7 +96,8 @@ export async function restoreInto(
   const moment = await Moment.open(place.store, await place.find(at));
   const progress = { expect: () => {}, advance: () => {} };
   const signal = new AbortController().signal;
-  await restoreAll({ moment, from: place.store, to: { store, kv, isRunning: false }, signal, progress });
+  const to = { store, kv, notes: { write: async () => {} }, isRunning: false };
+  await restoreAll({ moment, kinds: dataKinds, from: place.store, to, signal, progress });
   return contentsOf(store, kv);
 }
 

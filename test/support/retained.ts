@@ -5,12 +5,10 @@ import type { BlobStore } from '../../src/base/blob-store.js';
 import { ByteBudget } from '../../src/base/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { type Random, systemRandom } from '../../src/base/random.js';
-import { blockRoots } from '../../src/block/block-roots.js';
 import { NumberedFiles } from '../../src/block/numbered-files.js';
 import { MemoryStaging } from '../../src/cas/memory-staging.js';
 import { MemoryStore } from '../../src/cas/memory-store.js';
 import type { Chunking } from '../../src/chunk/chunking.js';
-import { fileRoots } from '../../src/file/file-roots.js';
 import { FileService } from '../../src/file/file-service.js';
 import { UploadSessions } from '../../src/file/upload-sessions.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
@@ -21,8 +19,6 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowDb } from '../../src/meta/row-db.js';
 import { TreeNames } from '../../src/named-tree/tree-names.js';
-import { treeRoots } from '../../src/named-tree/tree-roots.js';
-import { pinRoots } from '../../src/pin/pin-roots.js';
 import { Pins } from '../../src/pin/pins.js';
 import { Collector, type CollectorParts } from '../../src/retain/collector.js';
 import { type KnownMetadata, type KnownMetadataPlace, MetadataWitness } from '../../src/retain/known-metadata.js';
@@ -31,8 +27,8 @@ import { PartHolds, type SharedHolds, shareHolds } from '../../src/retain/part-h
 import { PromisingStore } from '../../src/retain/promising-store.js';
 import { RetainingStore, type RetainingStoreParts } from '../../src/retain/retaining-store.js';
 import { UsageMeter } from '../../src/retain/usage.js';
+import { dataKinds } from '../../src/server/data-kinds.js';
 import { LiveStreams, type LiveStreamsParts } from '../../src/stream/live-streams.js';
-import { streamRoots } from '../../src/stream/stream-roots.js';
 import { streamKeys } from '../../src/stream/stream-rows.js';
 
 /** Chunks are small, so that small files have many. */
@@ -89,8 +85,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   ...told
 }: RetainedParts<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
-  const trees = forgets === 'trees' ? [] : [treeRoots(plain)];
-  const kinds = [...fileRoots({ store: plain, kv }), ...trees, pinRoots(plain), blockRoots(plain), ...streamRoots()];
+  const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
   const needed = new NeededBlobs({ kv, clock, kinds });
   const shared = shareHolds(64);
   const holds = new PartHolds(shared, (need) => collector.letGo(need));

@@ -64,6 +64,8 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
     listPins: 'read',
     removePins: 'delete',
     listNotes: 'admin',
+    writeNotes: 'admin',
+    checkMetadata: 'admin',
   }),
   ...service(StorageService, { read: 'read', streamRead: 'read', write: 'write', streamWrite: 'write' }),
   ...service(BlockService, { stat: 'read', listVersions: 'read', pruneVersions: 'delete', truncate: 'write' }),

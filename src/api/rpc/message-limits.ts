@@ -46,7 +46,7 @@ const ofMethods: ReadonlyMap<string, MessageLimits> = new Map([
   ...each(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
   ...each(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
   ...each(final(lists), remote.findMissingBlobs, remote.batchReadBlobs, remote.spliceBlob),
-  ...each(data, Transport.method.upload, blobs.batchWrite, agent.mergeNotes),
+  ...each(data, Transport.method.upload, blobs.batchWrite, agent.mergeNotes, RetentionService.method.writeNotes),
   ...each(data, StorageService.method.write, StorageService.method.streamWrite),
   ...each(data, StreamService.method.publish, StreamService.method.appendRecords),
   ...each(final(data), ByteStream.method.write, remote.batchUpdateBlobs, ActionCache.method.updateActionResult),

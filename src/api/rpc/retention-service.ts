@@ -2,8 +2,9 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { ListedNote } from '../../base/note-store.js';
+import type { ListedNote, Note } from '../../base/note-store.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
   type RetentionService,
@@ -24,6 +25,9 @@ export interface RetentionParts extends Pick<HoldPartsParts, 'beginHold'> {
   readonly pins: Pins;
   /** What is noted beside the blobs, in order of keys, from behind `after`; none mean the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
+  writeNotes(notes: readonly Note[]): Promise<void>;
+  /** Fails while the metadata may lack roots. */
+  checkMetadata(): Promise<void>;
   readonly usage: Pick<UsageMeter, 'measure'>;
   readonly collector: Pick<Collector, 'collectAll'>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
@@ -74,6 +78,17 @@ export function retentionService(parts: RetentionServiceParts): ServiceImpl<type
       yield { totalBytes: BigInt(totalBytes) };
     },
     ...pinCalls(parts),
+    async writeNotes({ notes }) {
+      if (notes.length > limits.notesInAnswerCountMax) {
+        throw new CairnError('invalid_argument', `a request has at most ${limits.notesInAnswerCountMax} notes`);
+      }
+      await parts.writeNotes(notes.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
+      return {};
+    },
+    async checkMetadata() {
+      await parts.checkMetadata();
+      return {};
+    },
     async listNotes({ after }) {
       const behind = after.length === 0 ? undefined : toHash(after);
       const found = await parts.listNotes(behind, limits.notesInAnswerCountMax);

@@ -9,6 +9,13 @@ export const backupLimits = {
   /** Blobs that are copied together have at most `batchReadBytesMax`, and are so many. So many copies are made at once. */
   backupBatchCountMax: 1024,
   backupCopiesAtOnceCountMax: 4,
+  /** Names in one message about what is damaged or left out. */
+  backupNamedCountMax: 10,
+  /** Rows in one transaction that restores a single item. */
+  restoredRowsCountMax: 16,
+  /** Each backup to a directory reads about so much of it again, and more where so many backups would not read all of it. */
+  backupVerifiedBytes: 1024 * mib,
+  backupVerifyRoundsCountMax: 32,
   /** Concurrent requests about single blobs. */
   backupLookupsCountMax: 32,
   /** By how much the clocks of two writers of versions may differ before one of them counts as wrong. */

@@ -99,7 +99,10 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
   };
 }
 
-function decode(record: ScannedRecord, { directory, onFlaw }: BlobCheck): BlobRecord | undefined {
+export function decode(
+  record: ScannedRecord,
+  { directory, onFlaw }: Pick<BlobCheck, 'directory' | 'onFlaw'>,
+): BlobRecord | undefined {
   try {
     return decodeBlobRecord(record);
   } catch (error) {
@@ -109,7 +112,7 @@ function decode(record: ScannedRecord, { directory, onFlaw }: BlobCheck): BlobRe
   }
 }
 
-function applyRecord(table: BlobTable, place: LogPosition, blob: BlobRecord): void {
+export function applyRecord(table: BlobTable, place: LogPosition, blob: BlobRecord): void {
   if (blob.kind === 'tombstone') {
     table.delete(blob.hash);
   } else if (blob.kind === 'quarantine') {
@@ -128,8 +131,8 @@ function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | und
   return hashesEqual(actual, blob.digest.hash) ? undefined : `it has the bytes of ${formatHash(actual)}`;
 }
 
-function placesOf(
-  { fs, directory }: BlobCheck,
+export function placesOf(
+  { fs, directory }: Pick<BlobCheck, 'fs' | 'directory'>,
   table: BlobTable,
   segments: SegmentFiles,
   onDamaged: (hash: BlobHash, error: unknown) => void,

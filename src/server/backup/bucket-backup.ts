@@ -92,7 +92,12 @@ export async function openBucketBackup(parts: BucketBackupParts): Promise<PlaceS
       }
       closers.add(saved.saveRegularly(clock, (err) => logger.warn({ err }, 'what was backed up so far was not saved')));
     }
-    return { store, kv, isForBackups: true, compact: () => store.tidyUp(), close: () => closers.close() };
+    return {
+      ...{ store, kv, isForBackups: true, isRemote: true },
+      listDamaged: (options) => store.listDamaged(options),
+      compact: () => store.tidyUp(),
+      close: () => closers.close(),
+    };
   } catch (error) {
     await closers.close().catch(() => {});
     throw error;

@@ -1,24 +1,34 @@
 // Opens where backups are: a data directory of their own, or a bucket.
 
+import { join } from 'node:path';
 import { BackupPlace, type PlaceStore } from '../../backup/backup-place.js';
 import { systemClock } from '../../base/clock.js';
-import { CairnError } from '../../base/errors.js';
+import { assert, CairnError } from '../../base/errors.js';
+import { copyLevelFiles } from '../../base/node/level-files.js';
+import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
+import type { NoteStore } from '../../base/note-store.js';
 import { systemRandom } from '../../base/random.js';
+import { openReadOnlyStore } from '../../cas/fsck/read-only-store.js';
 import { LocalStore } from '../../cas/local-store.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import type { FileSystem } from '../../log/file-system.js';
 import { nodeFileSystem, privateFileSystem } from '../../log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
+import { KvState } from '../../meta/kv-state.js';
+import { LevelKv } from '../../meta/level-kv.js';
+import { openLevelRowDb } from '../../meta/level-row-db.js';
 import { openObjectStore } from '../../objects/open-object-store.js';
 import { MetadataWitness } from '../../retain/known-metadata.js';
+import { Closers } from '../closers.js';
 import { serverConfig } from '../config.js';
+import { isReadOnly } from '../data-directory.js';
+import { dataKinds } from '../data-kinds.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
 import { createLogger } from '../logger.js';
 import { forgetReachedRevision } from '../metadata-progress.js';
 import { surroundings } from '../open-bucket.js';
 import { openStores } from '../open-stores.js';
 import { makePrivateDirectory, warnIfOpen } from '../private-directory.js';
-import { rootKinds } from '../root-kinds.js';
 import { openBucketBackup } from './bucket-backup.js';
 
 const machine = { clock: systemClock, random: systemRandom };
@@ -29,7 +39,7 @@ const machine = { clock: systemClock, random: systemRandom };
  */
 export async function openPlace(place: string, isWritten: boolean): Promise<BackupPlace> {
   const open = place.startsWith('s3://') ? openBucket : openDirectory;
-  return BackupPlace.open({ ...machine, ...(await open(place, isWritten)), kinds: rootKinds });
+  return BackupPlace.open({ ...machine, ...(await open(place, isWritten)), kinds: dataKinds });
 }
 
 async function openBucket(url: string, isWritten: boolean): Promise<PlaceStore> {
@@ -40,6 +50,7 @@ async function openBucket(url: string, isWritten: boolean): Promise<PlaceStore> 
 async function openDirectory(data: string, isWritten: boolean): Promise<PlaceStore> {
   const names = await nodeFileSystem.list(data);
   if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
+  if (!isWritten && (await isReadOnly(data))) return openReadOnly(data);
   // The blobs of a backup include the hashes of passwords.
   if (names.length === 0) await makePrivateDirectory(data);
   const place = await openStopped(data, privateFileSystem);
@@ -47,17 +58,36 @@ async function openDirectory(data: string, isWritten: boolean): Promise<PlaceSto
   return place;
 }
 
+/** LevelDB writes when it is opened, so a copy of the metadata is, which has links to the large files. */
+async function openReadOnly(directory: string): Promise<PlaceStore> {
+  const closers = new Closers();
+  try {
+    const copy = await makeScratchDirectory();
+    closers.add(() => nodeFileSystem.removeDirectory(copy));
+    await copyLevelFiles(join(directory, 'meta'), copy);
+    const kv = new LevelKv(await KvState.open(await openLevelRowDb(copy)), 'backup');
+    closers.add(() => kv.close());
+    const store = await openReadOnlyStore({ fs: nodeFileSystem, directory, random: systemRandom });
+    closers.add(() => store.close());
+    return { store, kv, compact: async () => {}, close: () => closers.close() };
+  } catch (error) {
+    await closers.close().catch(() => {});
+    throw error;
+  }
+}
+
 /** Opens a data directory that no server has open, or makes it. */
-export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceStore> {
+export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceStore & { readonly notes: NoteStore }> {
   const logger = createLogger('warn');
   const { store, metadata } = await openStores({
     ...{ ...machine, config: serverConfig({ data }), logger, fs },
     setReadOnly: () => {},
   });
+  assert(store instanceof LocalStore, 'a data directory has a local store');
   return {
-    ...{ store, kv: metadata.kv, notes: store instanceof LocalStore ? store.notes : undefined },
+    ...{ store, kv: metadata.kv, notes: store.notes },
+    listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
-      if (!(store instanceof LocalStore)) return;
       // Each time gives back the space of one file.
       for (let before = Number.POSITIVE_INFINITY; store.deadBytes() < before; await store.compact())
         before = store.deadBytes();

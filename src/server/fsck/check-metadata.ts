@@ -19,9 +19,9 @@ import { LevelKv } from '../../meta/level-kv.js';
 import { openLevelRowDb } from '../../meta/level-row-db.js';
 import { PassedMarks } from '../../retain/marks.js';
 import { NeededBlobs } from '../../retain/needed-blobs.js';
+import { dataKinds } from '../data-kinds.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
 import { readReachedRevision } from '../metadata-progress.js';
-import { rootKinds } from '../root-kinds.js';
 import type { BlobsToCheck, CheckParts } from './finding.js';
 import { withLevelView } from './level-view.js';
 
@@ -76,7 +76,7 @@ export async function findNeeds(
     const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
     if (!isFine && !found.has(hashKey(hash))) wrong.set(hashKey(hash), hash);
   });
-  for await (const root of new NeededBlobs({ kv, clock: systemClock, kinds: rootKinds({ store, kv }) }).roots()) {
+  for await (const root of new NeededBlobs({ kv, clock: systemClock, kinds: dataKinds.roots({ store, kv }) }).roots()) {
     wrong.clear();
     const isWhole = await root.mark(marks);
     // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.

@@ -4,7 +4,8 @@
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { StoreUsage } from '../../base/blob-store.js';
-import { formatHash, hashKey } from '../../base/digest.js';
+import { systemClock } from '../../base/clock.js';
+import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { cutChanges, damagedChanges } from '../../base/node/level-files.js';
 import { systemRandom } from '../../base/random.js';
@@ -19,8 +20,11 @@ import { checkLog, type LogFlaw } from '../../log/check-log.js';
 import { nodeFileSystem as fs } from '../../log/node-file-system.js';
 import type { LogPosition } from '../../log/record.js';
 import { distrustMetadata } from '../../retain/known-metadata.js';
-import { refuseBucket } from '../data-directory.js';
+import { unfinishedRestoreFile } from '../backup/unfinished-restore.js';
+import { serverConfig } from '../config.js';
+import { isReadOnly, openDataDirectory, refuseBucket } from '../data-directory.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
+import { createLogger } from '../logger.js';
 import { readReachedRevision } from '../metadata-progress.js';
 import { readPromises } from '../promises-file.js';
 import { rebuildIndex } from '../rebuild.js';
@@ -57,7 +61,9 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
   const names = await fs.list(data);
   if (!names.includes('CAIRN')) throw new CairnError('not_found', `${data} is no data directory of a Cairn store`);
   await refuseBucket(data);
-  const lock = await lockStore({ fs, directory: data });
+  const onlyReads = !repair && !cutMetadata;
+  const lock = onlyReads && (await isReadOnly(data)) ? undefined : await lockStore({ fs, directory: data });
+  let damaged: BlobHash[];
   const derivedPaths = new Set<string>();
   /** Stretches of the log that may have held blobs. */
   const lost: LogFlaw[] = [];
@@ -70,6 +76,9 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     const parts: CheckParts = { data, wasClosed: names.includes('table.clean'), report };
     if (cutMetadata) await cutDamage(parts, names);
     await checkStoreFile(parts);
+    if (names.includes(unfinishedRestoreFile)) {
+      report({ where: unfinishedRestoreFile, what: 'a restore has not finished', advice: 'run `cairn restore` again' });
+    }
     await checkSavedTables(parts, names);
     await checkScrubRecord(parts);
     await checkPromises(parts, names);
@@ -83,13 +92,14 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
       await checkNeeds(parts, blobs, names);
       await checkOutboards(parts, blobs);
       usage = blobs.usage;
+      damaged = [...blobs.damaged.values()].map(({ hash }) => hash).filter((hash) => !blobs.table.get(hash)?.damaged);
     } finally {
       blobs.close();
     }
     // The server makes these when it needs them.
     for (const path of repair ? derivedPaths : []) if (!isOfIndex(path)) await rm(join(data, path));
   } finally {
-    await lock.release();
+    await lock?.release();
   }
   if (repair && [...derivedPaths].some(isOfIndex)) {
     // The saved table knows where the log ended. Otherwise the first damaged record would be taken for the end.
@@ -102,7 +112,19 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
     }
     await rebuildIndex(data);
   }
+  if (repair && damaged.length > 0 && lost.length === 0) await setAside(data, damaged);
   return usage;
+}
+
+/** Makes damaged blobs count as missing, so that the next upload or backup of their bytes replaces them. */
+async function setAside(data: string, blobs: readonly BlobHash[]): Promise<void> {
+  const machine = { clock: systemClock, random: systemRandom, logger: createLogger('silent') };
+  const store = await openDataDirectory({ ...machine, config: serverConfig({ data }) });
+  try {
+    for (const hash of blobs) await store.verify(hash, () => {});
+  } finally {
+    await store.close();
+  }
 }
 
 async function cutDamage({ data, report }: CheckParts, names: readonly string[]): Promise<void> {

@@ -12,7 +12,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/retention_service.proto.
  */
 export const file_cairn_v1_retention_service: GenFile = /*@__PURE__*/
-  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiPQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QiVQoTRXh0ZW5kTGVhc2VSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiSQoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgiTAoUQ29sbGVjdFBhcnRzUmVzcG9uc2USEgoKYmxvYl9jb3VudBgBIAEoBBISCgpibG9iX2J5dGVzGAIgASgEEgwKBGRvbmUYAyABKAgiIgoSRXhwbGFpbkJsb2JSZXF1ZXN0EgwKBGhhc2gYASABKAwiXgoTRXhwbGFpbkJsb2JSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEgwKBGtlcHQYAiABKAgSEQoJbmVlZGVkX2J5GAMgASgJEhUKDWtlcHRfdW50aWxfbXMYBCABKAMiWgoDUGluEgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDBIiCgRraW5kGAMgASgOMhQuY2Fpcm4udjEuUGlubmVkS2luZBITCgthZGRlZF9hdF9tcxgEIAEoAyIrCg1BZGRQaW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIsCg5BZGRQaW5SZXNwb25zZRIaCgNwaW4YASABKAsyDS5jYWlybi52MS5QaW4iRgoPTGlzdFBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiXQoQTGlzdFBpbnNSZXNwb25zZRIbCgRwaW5zGAEgAygLMg0uY2Fpcm4udjEuUGluEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyIvChFSZW1vdmVQaW5zUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGhhc2gYAiABKAwiFAoSUmVtb3ZlUGluc1Jlc3BvbnNlIiEKEExpc3ROb3Rlc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAwiaAoRTGlzdE5vdGVzUmVzcG9uc2USLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlGiIKBE5vdGUSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMIhUKE01lYXN1cmVOYW1lc1JlcXVlc3Qi0QIKFE1lYXN1cmVOYW1lc1Jlc3BvbnNlEjIKBW5hbWVzGAEgAygLMiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZRITCgt0b3RhbF9ieXRlcxgCIAEoBBrvAQoETmFtZRI2CgRraW5kGAEgASgOMiguY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZS5LaW5kEgwKBG5hbWUYAiABKAkSEgoKYmxvYl9ieXRlcxgDIAEoBBITCgthbG9uZV9ieXRlcxgEIAEoBCJ4CgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABINCglLSU5EX0ZJTEUQARINCglLSU5EX1RSRUUQAhIMCghLSU5EX1BJThADEg8KC0tJTkRfQkxPQ0tTEAQSDwoLS0lORF9TVFJFQU0QBRIMCghLSU5EX0xGUxAGKmsKClBpbm5lZEtpbmQSGwoXUElOTkVEX0tJTkRfVU5TUEVDSUZJRUQQABIUChBQSU5ORURfS0lORF9CTE9CEAESFAoQUElOTkVEX0tJTkRfVFJFRRACEhQKEFBJTk5FRF9LSU5EX0ZJTEUQAzKjBQoQUmV0ZW50aW9uU2VydmljZRJGCglIb2xkUGFydHMSGi5jYWlybi52MS5Ib2xkUGFydHNSZXF1ZXN0GhsuY2Fpcm4udjEuSG9sZFBhcnRzUmVzcG9uc2UwARJKCgtFeHRlbmRMZWFzZRIcLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVxdWVzdBodLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USTwoMQ29sbGVjdFBhcnRzEh0uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlMAESSgoLRXhwbGFpbkJsb2ISHC5jYWlybi52MS5FeHBsYWluQmxvYlJlcXVlc3QaHS5jYWlybi52MS5FeHBsYWluQmxvYlJlc3BvbnNlEk8KDE1lYXN1cmVOYW1lcxIdLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1JlcXVlc3QaHi5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZTABEjsKBkFkZFBpbhIXLmNhaXJuLnYxLkFkZFBpblJlcXVlc3QaGC5jYWlybi52MS5BZGRQaW5SZXNwb25zZRJBCghMaXN0UGlucxIZLmNhaXJuLnYxLkxpc3RQaW5zUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RQaW5zUmVzcG9uc2USRwoKUmVtb3ZlUGlucxIbLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVtb3ZlUGluc1Jlc3BvbnNlEkQKCUxpc3ROb3RlcxIaLmNhaXJuLnYxLkxpc3ROb3Rlc1JlcXVlc3QaGy5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM", [file_zako_v1_digest_digest]);
+  fileDesc("CiBjYWlybi92MS9yZXRlbnRpb25fc2VydmljZS5wcm90bxIIY2Fpcm4udjEiHwoQSG9sZFBhcnRzUmVxdWVzdBILCgNhbGwYASABKAgiEwoRSG9sZFBhcnRzUmVzcG9uc2UiPQoSRXh0ZW5kTGVhc2VSZXF1ZXN0EicKB2RpZ2VzdHMYASADKAsyFi56YWtvLnYxLmRpZ2VzdC5EaWdlc3QiVQoTRXh0ZW5kTGVhc2VSZXNwb25zZRInCgdtaXNzaW5nGAEgAygLMhYuemFrby52MS5kaWdlc3QuRGlnZXN0EhUKDWtlcHRfdW50aWxfbXMYAiABKAMiSQoTQ29sbGVjdFBhcnRzUmVxdWVzdBIWCg50cnVzdF9tZXRhZGF0YRgBIAEoCBIaChJldmljdF91bmNsYXNzaWZpZWQYAiABKAgiTAoUQ29sbGVjdFBhcnRzUmVzcG9uc2USEgoKYmxvYl9jb3VudBgBIAEoBBISCgpibG9iX2J5dGVzGAIgASgEEgwKBGRvbmUYAyABKAgiIgoSRXhwbGFpbkJsb2JSZXF1ZXN0EgwKBGhhc2gYASABKAwiXgoTRXhwbGFpbkJsb2JSZXNwb25zZRIPCgdwcmVzZW50GAEgASgIEgwKBGtlcHQYAiABKAgSEQoJbmVlZGVkX2J5GAMgASgJEhUKDWtlcHRfdW50aWxfbXMYBCABKAMiWgoDUGluEgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDBIiCgRraW5kGAMgASgOMhQuY2Fpcm4udjEuUGlubmVkS2luZBITCgthZGRlZF9hdF9tcxgEIAEoAyIrCg1BZGRQaW5SZXF1ZXN0EgwKBG5hbWUYASABKAkSDAoEaGFzaBgCIAEoDCIsCg5BZGRQaW5SZXNwb25zZRIaCgNwaW4YASABKAsyDS5jYWlybi52MS5QaW4iRgoPTGlzdFBpbnNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJcGFnZV9zaXplGAIgASgFEhIKCnBhZ2VfdG9rZW4YAyABKAkiXQoQTGlzdFBpbnNSZXNwb25zZRIbCgRwaW5zGAEgAygLMg0uY2Fpcm4udjEuUGluEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRITCgt0b3RhbF9jb3VudBgDIAEoAyIvChFSZW1vdmVQaW5zUmVxdWVzdBIMCgRuYW1lGAEgASgJEgwKBGhhc2gYAiABKAwiFAoSUmVtb3ZlUGluc1Jlc3BvbnNlIiEKEExpc3ROb3Rlc1JlcXVlc3QSDQoFYWZ0ZXIYASABKAwiaAoRTGlzdE5vdGVzUmVzcG9uc2USLwoFbm90ZXMYASADKAsyIC5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZS5Ob3RlGiIKBE5vdGUSCwoDa2V5GAEgASgMEg0KBXZhbHVlGAIgASgMIkQKEVdyaXRlTm90ZXNSZXF1ZXN0Ei8KBW5vdGVzGAEgAygLMiAuY2Fpcm4udjEuTGlzdE5vdGVzUmVzcG9uc2UuTm90ZSIUChJXcml0ZU5vdGVzUmVzcG9uc2UiFgoUQ2hlY2tNZXRhZGF0YVJlcXVlc3QiFwoVQ2hlY2tNZXRhZGF0YVJlc3BvbnNlIhUKE01lYXN1cmVOYW1lc1JlcXVlc3Qi0QIKFE1lYXN1cmVOYW1lc1Jlc3BvbnNlEjIKBW5hbWVzGAEgAygLMiMuY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZRITCgt0b3RhbF9ieXRlcxgCIAEoBBrvAQoETmFtZRI2CgRraW5kGAEgASgOMiguY2Fpcm4udjEuTWVhc3VyZU5hbWVzUmVzcG9uc2UuTmFtZS5LaW5kEgwKBG5hbWUYAiABKAkSEgoKYmxvYl9ieXRlcxgDIAEoBBITCgthbG9uZV9ieXRlcxgEIAEoBCJ4CgRLaW5kEhQKEEtJTkRfVU5TUEVDSUZJRUQQABINCglLSU5EX0ZJTEUQARINCglLSU5EX1RSRUUQAhIMCghLSU5EX1BJThADEg8KC0tJTkRfQkxPQ0tTEAQSDwoLS0lORF9TVFJFQU0QBRIMCghLSU5EX0xGUxAGKmsKClBpbm5lZEtpbmQSGwoXUElOTkVEX0tJTkRfVU5TUEVDSUZJRUQQABIUChBQSU5ORURfS0lORF9CTE9CEAESFAoQUElOTkVEX0tJTkRfVFJFRRACEhQKEFBJTk5FRF9LSU5EX0ZJTEUQAzK+BgoQUmV0ZW50aW9uU2VydmljZRJGCglIb2xkUGFydHMSGi5jYWlybi52MS5Ib2xkUGFydHNSZXF1ZXN0GhsuY2Fpcm4udjEuSG9sZFBhcnRzUmVzcG9uc2UwARJKCgtFeHRlbmRMZWFzZRIcLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVxdWVzdBodLmNhaXJuLnYxLkV4dGVuZExlYXNlUmVzcG9uc2USTwoMQ29sbGVjdFBhcnRzEh0uY2Fpcm4udjEuQ29sbGVjdFBhcnRzUmVxdWVzdBoeLmNhaXJuLnYxLkNvbGxlY3RQYXJ0c1Jlc3BvbnNlMAESSgoLRXhwbGFpbkJsb2ISHC5jYWlybi52MS5FeHBsYWluQmxvYlJlcXVlc3QaHS5jYWlybi52MS5FeHBsYWluQmxvYlJlc3BvbnNlEk8KDE1lYXN1cmVOYW1lcxIdLmNhaXJuLnYxLk1lYXN1cmVOYW1lc1JlcXVlc3QaHi5jYWlybi52MS5NZWFzdXJlTmFtZXNSZXNwb25zZTABEjsKBkFkZFBpbhIXLmNhaXJuLnYxLkFkZFBpblJlcXVlc3QaGC5jYWlybi52MS5BZGRQaW5SZXNwb25zZRJBCghMaXN0UGlucxIZLmNhaXJuLnYxLkxpc3RQaW5zUmVxdWVzdBoaLmNhaXJuLnYxLkxpc3RQaW5zUmVzcG9uc2USRwoKUmVtb3ZlUGlucxIbLmNhaXJuLnYxLlJlbW92ZVBpbnNSZXF1ZXN0GhwuY2Fpcm4udjEuUmVtb3ZlUGluc1Jlc3BvbnNlEkQKCUxpc3ROb3RlcxIaLmNhaXJuLnYxLkxpc3ROb3Rlc1JlcXVlc3QaGy5jYWlybi52MS5MaXN0Tm90ZXNSZXNwb25zZRJHCgpXcml0ZU5vdGVzEhsuY2Fpcm4udjEuV3JpdGVOb3Rlc1JlcXVlc3QaHC5jYWlybi52MS5Xcml0ZU5vdGVzUmVzcG9uc2USUAoNQ2hlY2tNZXRhZGF0YRIeLmNhaXJuLnYxLkNoZWNrTWV0YWRhdGFSZXF1ZXN0Gh8uY2Fpcm4udjEuQ2hlY2tNZXRhZGF0YVJlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw", [file_zako_v1_digest_digest]);
 
 /**
  * @generated from message cairn.v1.HoldPartsRequest
@@ -452,6 +452,64 @@ export const ListNotesResponse_NoteSchema: GenMessage<ListNotesResponse_Note> = 
   messageDesc(file_cairn_v1_retention_service, 16, 0);
 
 /**
+ * @generated from message cairn.v1.WriteNotesRequest
+ */
+export type WriteNotesRequest = Message<"cairn.v1.WriteNotesRequest"> & {
+  /**
+   * At most 128.
+   *
+   * @generated from field: repeated cairn.v1.ListNotesResponse.Note notes = 1;
+   */
+  notes: ListNotesResponse_Note[];
+};
+
+/**
+ * Describes the message cairn.v1.WriteNotesRequest.
+ * Use `create(WriteNotesRequestSchema)` to create a new message.
+ */
+export const WriteNotesRequestSchema: GenMessage<WriteNotesRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 17);
+
+/**
+ * @generated from message cairn.v1.WriteNotesResponse
+ */
+export type WriteNotesResponse = Message<"cairn.v1.WriteNotesResponse"> & {
+};
+
+/**
+ * Describes the message cairn.v1.WriteNotesResponse.
+ * Use `create(WriteNotesResponseSchema)` to create a new message.
+ */
+export const WriteNotesResponseSchema: GenMessage<WriteNotesResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 18);
+
+/**
+ * @generated from message cairn.v1.CheckMetadataRequest
+ */
+export type CheckMetadataRequest = Message<"cairn.v1.CheckMetadataRequest"> & {
+};
+
+/**
+ * Describes the message cairn.v1.CheckMetadataRequest.
+ * Use `create(CheckMetadataRequestSchema)` to create a new message.
+ */
+export const CheckMetadataRequestSchema: GenMessage<CheckMetadataRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 19);
+
+/**
+ * @generated from message cairn.v1.CheckMetadataResponse
+ */
+export type CheckMetadataResponse = Message<"cairn.v1.CheckMetadataResponse"> & {
+};
+
+/**
+ * Describes the message cairn.v1.CheckMetadataResponse.
+ * Use `create(CheckMetadataResponseSchema)` to create a new message.
+ */
+export const CheckMetadataResponseSchema: GenMessage<CheckMetadataResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_retention_service, 20);
+
+/**
  * @generated from message cairn.v1.MeasureNamesRequest
  */
 export type MeasureNamesRequest = Message<"cairn.v1.MeasureNamesRequest"> & {
@@ -462,7 +520,7 @@ export type MeasureNamesRequest = Message<"cairn.v1.MeasureNamesRequest"> & {
  * Use `create(MeasureNamesRequestSchema)` to create a new message.
  */
 export const MeasureNamesRequestSchema: GenMessage<MeasureNamesRequest> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 17);
+  messageDesc(file_cairn_v1_retention_service, 21);
 
 /**
  * Those that reach the most bytes come first.
@@ -488,7 +546,7 @@ export type MeasureNamesResponse = Message<"cairn.v1.MeasureNamesResponse"> & {
  * Use `create(MeasureNamesResponseSchema)` to create a new message.
  */
 export const MeasureNamesResponseSchema: GenMessage<MeasureNamesResponse> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 18);
+  messageDesc(file_cairn_v1_retention_service, 22);
 
 /**
  * A file or a named tree with all its versions, or all pins of a name.
@@ -526,7 +584,7 @@ export type MeasureNamesResponse_Name = Message<"cairn.v1.MeasureNamesResponse.N
  * Use `create(MeasureNamesResponse_NameSchema)` to create a new message.
  */
 export const MeasureNamesResponse_NameSchema: GenMessage<MeasureNamesResponse_Name> = /*@__PURE__*/
-  messageDesc(file_cairn_v1_retention_service, 18, 0);
+  messageDesc(file_cairn_v1_retention_service, 22, 0);
 
 /**
  * @generated from enum cairn.v1.MeasureNamesResponse.Name.Kind
@@ -578,7 +636,7 @@ export enum MeasureNamesResponse_Name_Kind {
  * Describes the enum cairn.v1.MeasureNamesResponse.Name.Kind.
  */
 export const MeasureNamesResponse_Name_KindSchema: GenEnum<MeasureNamesResponse_Name_Kind> = /*@__PURE__*/
-  enumDesc(file_cairn_v1_retention_service, 18, 0, 0);
+  enumDesc(file_cairn_v1_retention_service, 22, 0, 0);
 
 /**
  * What was pinned.
@@ -717,6 +775,26 @@ export const RetentionService: GenService<{
     methodKind: "unary";
     input: typeof ListNotesRequestSchema;
     output: typeof ListNotesResponseSchema;
+  },
+  /**
+   * Adds notes that ListNotes has returned, here or on another server. An alias that exists stays, and so does a later value of a key.
+   *
+   * @generated from rpc cairn.v1.RetentionService.WriteNotes
+   */
+  writeNotes: {
+    methodKind: "unary";
+    input: typeof WriteNotesRequestSchema;
+    output: typeof WriteNotesResponseSchema;
+  },
+  /**
+   * FAILED_PRECONDITION while the metadata is not trusted, because it has gone back in time or was replaced.
+   *
+   * @generated from rpc cairn.v1.RetentionService.CheckMetadata
+   */
+  checkMetadata: {
+    methodKind: "unary";
+    input: typeof CheckMetadataRequestSchema;
+    output: typeof CheckMetadataResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_retention_service, 0);

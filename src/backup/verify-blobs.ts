@@ -1,0 +1,60 @@
+// Reads the blobs of a backup repository again. A store that can be written to sets aside those that are damaged, so that the next backup
+// copies them again.
+
+import { blobPieces } from '../base/blob-pieces.js';
+import type { BlobStore } from '../base/blob-store.js';
+import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
+import { errorCode } from '../base/errors.js';
+import { refuseWhenCanceled } from '../base/interruptible.js';
+import { limits } from '../base/limits.js';
+import { createHasher } from '../blake3/hasher.js';
+import type { CopyProgress } from './copy-blobs.js';
+
+export interface VerifyParts {
+  readonly store: Pick<BlobStore, 'open'>;
+  readonly signal: AbortSignal;
+  readonly progress?: Pick<CopyProgress, 'advance'> | undefined;
+  /** Of the blobs for which this is false it is only checked that their files exist. By default all are read. */
+  readonly reads?: ((hash: BlobHash) => boolean) | undefined;
+}
+
+/** Returns those of the blobs that are damaged, missing or unreadable. */
+export async function verifyBlobs(
+  parts: VerifyParts,
+  blobs: AsyncIterable<Digest> | Iterable<Digest>,
+): Promise<Digest[]> {
+  const { signal, progress, reads = () => true } = parts;
+  const damaged: Digest[] = [];
+  for await (const blob of blobs) {
+    refuseWhenCanceled(signal);
+    const isRead = reads(blob.hash);
+    if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
+    try {
+      if (!(await isWhole(parts, blob, isRead))) damaged.push(blob);
+    } catch (error) {
+      if (!['corrupt', 'storage', 'not_found'].includes(errorCode(error))) throw error;
+      damaged.push(blob);
+    }
+    progress?.advance(blob.size);
+  }
+  return damaged;
+}
+
+async function isWhole({ store, signal }: VerifyParts, { hash }: Digest, isRead: boolean): Promise<boolean> {
+  const handle = await store.open(hash);
+  if (handle === undefined) return false;
+  if (!isRead) return handle.close().then(() => true);
+  const hasher = createHasher();
+  try {
+    for await (const piece of blobPieces(handle)) {
+      refuseWhenCanceled(signal);
+      hasher.update(piece);
+    }
+  } catch (error) {
+    hasher.discard();
+    throw error;
+  } finally {
+    await handle.close();
+  }
+  return hashesEqual(hasher.digest().hash, hash);
+}

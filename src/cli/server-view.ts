@@ -1,0 +1,14 @@
+// A running server as the registry of kinds reads it.
+
+import type { CairnClient } from '../client/cairn-client.js';
+import type { StoreView } from '../retain/data-kind.js';
+import { keptBlobs } from './move-blobs.js';
+
+export async function viewOf(client: CairnClient, signal: AbortSignal): Promise<StoreView> {
+  const retention = await client.retention();
+  return {
+    kv: await client.metadata(),
+    notes: () => retention.notes({ signal }),
+    standaloneBlobs: () => keptBlobs(client, signal),
+  };
+}

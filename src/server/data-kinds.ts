@@ -1,0 +1,185 @@
+// The registry of everything that a store holds: how each kind of data is listed, what it references, and whether a cache may evict it.
+// test/server/data-kinds.integration.test.ts runs every operation over every kind here.
+
+import { formatHash, hashHex, parseHash, toHash } from '../base/digest.js';
+import { blockRoots } from '../block/block-roots.js';
+import { blockKeys, decodeBlockVersion } from '../block/block-rows.js';
+import { fileRoots, uploadRoots } from '../file/file-roots.js';
+import { decodeFileRow } from '../file/file-rows.js';
+import { keyText, prefixRange } from '../meta/keys.js';
+import type { KeyValue } from '../meta/kv.js';
+import { decodeTreeName } from '../named-tree/tree-name-rows.js';
+import { treeRoots } from '../named-tree/tree-roots.js';
+import { pinRoots } from '../pin/pin-roots.js';
+import { decodePin, pinKeys } from '../pin/pin-rows.js';
+import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../reference/lfs-rows.js';
+import { decodeReference, isReference } from '../reference/reference.js';
+import { decodeTarget } from '../reference/target.js';
+import { type DataKind, DataKinds, type StoreView } from '../retain/data-kind.js';
+import { rootRows } from '../retain/root-rows.js';
+import { streamRoots } from '../stream/stream-roots.js';
+import { decodeStream, streamKeys } from '../stream/stream-rows.js';
+
+/** Lists the rows with a prefix by name, by default the rest of the key. Neighbors of the same name are one item. */
+function listRows(
+  prefix: string,
+  nameOf = ({ key }: KeyValue): string | undefined => keyText(key).slice(prefix.length),
+) {
+  return async function* ({ kv }: StoreView): AsyncGenerator<string> {
+    let previous: string | undefined;
+    for await (const rows of rootRows(kv, prefix)) {
+      for (const name of rows.map(nameOf)) {
+        if (name !== undefined && name !== previous) yield name;
+        previous = name;
+      }
+    }
+  };
+}
+
+const hashIn = (text: string) => (/^(blake3:)?[0-9a-f]{64}$/.test(text) ? parseHash(text) : undefined);
+
+const blob: DataKind = {
+  name: 'blob',
+  evictable: true,
+  prefixes: [],
+  async *list(store) {
+    for await (const { hash } of store.standaloneBlobs()) yield formatHash(hash);
+  },
+  async select(_store, name) {
+    const hash = hashIn(name);
+    return hash && { blobs: [hash] };
+  },
+};
+
+const file: DataKind = {
+  name: 'file',
+  evictable: false,
+  prefixes: ['file/'],
+  incidentalPrefixes: ['file/count/'],
+  roots: (parts) => [fileRoots(parts)],
+  list: listRows('file/name/', ({ value }) => decodeFileRow(value).name),
+};
+
+const upload: DataKind = {
+  name: 'upload',
+  evictable: false,
+  prefixes: ['upload/'],
+  incidentalPrefixes: ['upload/'],
+  roots: uploadRoots,
+  list: listRows('upload/session/'),
+};
+
+const tree: DataKind = {
+  name: 'tree',
+  evictable: false,
+  prefixes: ['tree/'],
+  roots: ({ store }) => [treeRoots(store)],
+  list: listRows('tree/name/', ({ value }) => decodeTreeName(value).latest.name),
+};
+
+const pin: DataKind = {
+  name: 'pin',
+  evictable: false,
+  prefixes: ['pin/'],
+  roots: ({ store }) => [pinRoots(store)],
+  list: listRows('pin/', ({ value }) => decodePin(value).name),
+  select: async (_store, name) => ({ rows: [prefixRange(pinKeys.named(name))], isSet: true }),
+};
+
+const blocks: DataKind = {
+  name: 'blocks',
+  evictable: false,
+  prefixes: ['block/'],
+  roots: ({ store }) => [blockRoots(store)],
+  list: listRows('block/file/', ({ value }) => `${decodeBlockVersion(value).ino}`),
+  async select(_store, name) {
+    if (!/^\d{1,20}$/.test(name)) return undefined;
+    return { rows: [prefixRange(blockKeys.versions(BigInt(name))), { start: blockKeys.file(BigInt(name)) }] };
+  },
+};
+
+const stream: DataKind = {
+  name: 'stream',
+  evictable: false,
+  prefixes: ['stream/'],
+  roots: streamRoots,
+  list: listRows('stream/key/'),
+  async select({ kv }, name) {
+    const row = await kv.get(streamKeys.stream(name));
+    if (row === undefined) return undefined;
+    const { id } = decodeStream(row.value);
+    return { rows: [prefixRange(streamKeys.pieces(id)), { start: streamKeys.tail(id) }, { start: row.key }] };
+  },
+};
+
+const lfs: DataKind = {
+  name: 'lfs',
+  evictable: false,
+  prefixes: [lfsPrefix],
+  roots: () => [lfsRoots],
+  list: listRows(lfsPrefix, ({ value }) => {
+    const { repository, oid } = decodeLfsObject(value);
+    return `${repository}/${hashHex(oid)}`;
+  }),
+  // One object, or a whole repository. The gateway writes a missing alias again from the row.
+  async select(_store, name) {
+    const [, repository, oid] = /^(.+)\/([0-9a-f]{64})$/.exec(name) ?? [];
+    const isOne = repository !== undefined && oid !== undefined;
+    const range = isOne ? { start: lfsKeys.object(repository, parseHash(oid)) } : prefixRange(lfsKeys.repository(name));
+    return { rows: [range], isSet: true };
+  },
+};
+
+const key: DataKind = {
+  name: 'key',
+  evictable: true,
+  prefixes: [],
+  referenceIn: (note) => decodeReference(note)?.blob?.hash,
+  async *list(store) {
+    for await (const { value } of store.notes()) {
+      const reference = decodeReference(value);
+      if (reference?.blob !== undefined) yield `${reference.namespace}/${reference.key}`;
+    }
+  },
+};
+
+/** An alias references nothing: its blob is a standalone blob. */
+const alias: DataKind = {
+  name: 'alias',
+  evictable: true,
+  prefixes: [],
+  async *list(store) {
+    for await (const note of store.notes()) if (!isReference(note.value.length)) yield hashHex(toHash(note.key));
+  },
+  async select(store, name) {
+    const hash = hashIn(name);
+    if (hash === undefined) return undefined;
+    for await (const note of store.notes()) {
+      if (Buffer.compare(note.key, hash) !== 0 || isReference(note.value.length)) continue;
+      return { notes: [{ key: hash, bytes: note.value }], blobs: [decodeTarget(note.value).hash] };
+    }
+    return undefined;
+  },
+};
+
+/** Names, roles and hashes of passwords. Logins, tokens and the key that signs them are state of the servers. */
+const account: DataKind = {
+  name: 'account',
+  evictable: false,
+  prefixes: ['auth/account/'],
+  staysWithServer: true,
+  list: listRows('auth/account/'),
+};
+
+/** What `cairn meta put` has stored, or a later release. */
+const row: DataKind = {
+  name: 'row',
+  evictable: false,
+  prefixes: [''],
+  list: listRows('', (item) => (dataKinds.ofRow(item.key) === row ? keyText(item.key) : undefined)),
+};
+
+export const dataKinds: DataKinds = new DataKinds(
+  [blob, file, upload, tree, pin, blocks, stream, lfs, key, alias, account, row],
+  ['auth/', 'bucket/', 'cluster/', 'retain/'],
+);
