@@ -1,8 +1,7 @@
 // Finds which blobs the references among these notes need, for somebody who wants to delete them. The first question reads all
 // references, and notes in memory for each blob how the key of one of them begins; later questions read what was written since. A
 // reference that leads elsewhere by now may not have been the only one of its blob: then all are read again.
-// Only deletions by hand are refused for the sake of a reference. A cache lets go of what nobody has used for long, and of its
-// references with it.
+// A reference keeps its blob from being collected, and from being deleted without force. A cache evicts the blob all the same.
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../base/digest.js';
 import { limits } from '../base/limits.js';

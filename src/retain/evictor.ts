@@ -52,6 +52,8 @@ interface Stores {
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   /** Called before each round. Returns blobs that stay although no root needs them, and fails if nothing may be evicted. */
   protectedBlobs?(): Promise<ProtectedBlobs>;
+  /** Evicts those of the parts that only evictable data references, and returns them. A store has such from before it was a cache. */
+  evictParts?(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Says what else than leases fills the cache, and what the operator can do; undefined if nothing is known to. */
   obstacle?(): string | undefined;
 }
@@ -211,7 +213,11 @@ export class Evictor implements Quota {
   }
 
   /** Evicts what was promised until then or less, once around the store, or until that has room enough. */
-  async #evictUntil({ store, retaining }: Stores, kept: ProtectedBlobs | undefined, end: number): Promise<Collected> {
+  async #evictUntil(
+    { store, retaining, evictParts }: Stores,
+    kept: ProtectedBlobs | undefined,
+    end: number,
+  ): Promise<Collected> {
     const start = this.#cursor;
     let { blobs, bytes } = nothing;
     let isSecondHalf = start === undefined;
@@ -221,8 +227,16 @@ export class Evictor implements Quota {
       const hashes = old.map(({ hash }) => hash);
       const cause = { unusedSeconds: this.#parts.promises.now - end };
       const gone = new Set(
-        (await retaining.sweep(hashes, { remove: (unneeded) => store.evict(unneeded), cause })).map(hashKey),
+        (await retaining.sweep(hashes, { remove: (unneeded) => store.evict(unneeded), cause, evicts: true })).map(
+          hashKey,
+        ),
       );
+      if (evictParts !== undefined && gone.size < old.length) {
+        const isOld = new Set(hashes.map(hashKey));
+        const parts = await store.list({ after: this.#cursor, limit: page.length, partsOnly: true });
+        const oldParts = parts.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
+        for (const hash of await evictParts(oldParts)) gone.add(hashKey(hash));
+      }
       blobs += gone.size;
       for (const { hash, size } of old) if (gone.has(hashKey(hash))) bytes += size;
       this.#cursor = page.length < limits.collectedAtOnceCountMax ? undefined : page.at(-1)!.hash;

@@ -52,6 +52,8 @@ export interface Retention {
 }
 
 export interface SweepOptions {
+  /** Also deletes what only evictable data references. */
+  readonly evicts?: true | undefined;
   /** Deletes blobs from the store behind this one, and answers for each whether it did. By default it leaves all but parts alone. */
   readonly remove?: ((hashes: readonly BlobHash[]) => Promise<boolean[]>) | undefined;
   /** What other servers are told that have the same blobs: then `remove` is not called. They are parts unless it says otherwise. */
@@ -69,6 +71,8 @@ interface Sweep {
 export interface RetainingStoreParts {
   readonly store: BlobStore;
   readonly needed: Pick<NeededBlobs, 'find' | 'findUnneeded'>;
+  /** Those of the blobs that evictable data references: the keys of build tools. */
+  readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
   readonly clock: Pick<Clock, 'after'>;
   /** Has the roots. */
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
@@ -84,6 +88,7 @@ export interface RetainingStoreParts {
 
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #needed: RetainingStoreParts['needed'];
+  readonly #findReferenced: RetainingStoreParts['findReferenced'];
   readonly #onLetGo: (need: Need) => void;
   readonly #holds = new Set<Need>();
   readonly #isHeldByClient: DeleteOptions['isHeld'];
@@ -102,6 +107,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#isHeldByClient = holds && ((part) => holds.isHeld(part));
     this.#onLetGo = onLetGo;
     this.#needed = needed;
+    this.#findReferenced = parts.findReferenced;
     const find: NeededBlobs['find'] = async (blobs) => {
       const refusal = blobs.length > 0 ? distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;
@@ -170,9 +176,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   async #sweepNow(
     blobs: readonly BlobHash[],
-    { remove = (hashes) => this.#removeParts(hashes), rest = () => nextTurn() }: SweepOptions,
+    { remove = (hashes) => this.#removeParts(hashes), rest = () => nextTurn(), evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unneeded = await this.#findFirstUnneeded(blobs, rest);
+    const unneeded = await this.#findFirstUnneeded(blobs, evicts, rest);
     if (unneeded.length === 0) return [];
     let deleted: BlobHash[] = [];
     await this.#turns.deleting(async () => {
@@ -182,7 +188,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
       });
       this.#sweep = { parts: new Set(unneeded.map(hashKey)), ended };
       try {
-        const left = await this.#findUnneeded(unneeded);
+        const left = await this.#findUnneeded(unneeded, evicts);
         // Since the first look other servers may have got the blobs, and clients that rely on them. They go another time.
         if (this.#shared() !== undefined) return;
         const wasThere = await remove(left);
@@ -197,9 +203,10 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   async #findFirstUnneeded(
     blobs: readonly BlobHash[],
+    evicts: SweepOptions['evicts'],
     rest: NonNullable<SweepOptions['rest']>,
   ): Promise<readonly BlobHash[]> {
-    const unneeded = await this.#findUnneeded(blobs, () => rest(this.#deletions.isAwaited));
+    const unneeded = await this.#findUnneeded(blobs, evicts, () => rest(this.#deletions.isAwaited));
     this.#deletions.followSoon();
     return unneeded;
   }
@@ -208,12 +215,12 @@ export class RetainingStore extends ForwardingStore implements Retention {
   async #sweepShared(
     shared: SharedBlobs,
     blobs: readonly BlobHash[],
-    { rest = () => nextTurn(), cause = 'unneeded' }: SweepOptions,
+    { rest = () => nextTurn(), cause = 'unneeded', evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unneeded = await this.#deletions.inTurn(() => this.#findFirstUnneeded(blobs, rest));
+    const unneeded = await this.#deletions.inTurn(() => this.#findFirstUnneeded(blobs, evicts, rest));
     if (unneeded.length === 0) return [];
     const condemned = await shared.condemn(unneeded, cause);
-    const look = (some: readonly BlobHash[]) => this.#deletions.inTurn(() => this.#findUnneeded(some));
+    const look = (some: readonly BlobHash[]) => this.#deletions.inTurn(() => this.#findUnneeded(some, evicts));
     return [...(await deleteCondemned(this.#epoch, condemned, look)).deleted];
   }
 
@@ -230,11 +237,12 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 
   /** By no root, and by no work under way. */
-  async #findUnneeded(parts: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
+  async #findUnneeded(parts: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
     // Work that ends meanwhile may have stored its row behind the look at the rows.
     const before = [...this.#holds];
     const unneeded = await this.#needed.findUnneeded(parts, rest);
-    return withoutNeeds(unneeded, new Set([...before, ...this.#holds]));
+    const referenced = evicts || unneeded.length === 0 ? [] : ((await this.#findReferenced?.(unneeded)) ?? []);
+    return withoutNeeds(unneeded, new Set([needOf(referenced), ...before, ...this.#holds]));
   }
 
   override delete(hashes: readonly BlobHash[], { force = false, partsOnly }: DeleteOptions = {}): Promise<boolean[]> {
@@ -252,7 +260,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 }
 
-function needOf(parts: readonly BlobHash[]): Need {
+export function needOf(parts: readonly BlobHash[]): Need {
   return {
     async mark(marks) {
       for (const part of parts) marks.add(part);

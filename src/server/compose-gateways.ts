@@ -17,12 +17,16 @@ import type { Copies } from './compose-copies.js';
 import type { ServerConfig } from './config.js';
 import type { createLogger } from './logger.js';
 
+/** The capability of a node whose GC keeps the parts that keys reference. */
+export const keepsKeyValues = 'keeps-key-values';
+
 export interface GatewaysParts extends Pick<ReferencesParts, 'isShared' | 'retention'> {
-  readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls'>;
+  readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls' | 'cache'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
   readonly kv: KvStore;
+  readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
   /** This server's own, or those of its bucket. */
   readonly own: LocalStore | { readonly notes: ListedNotes };
   /** Undefined where other servers keep nothing for this one. */
@@ -69,9 +73,12 @@ export function composeGateways(parts: GatewaysParts): Gateways {
     keep: (some) => now().keep(some),
     written: (key, signal) => now().written(key, signal),
   };
+  // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
+  const valuesAreParts = () =>
+    config.cache === undefined && parts.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const gatewayParts: GatewayParts = {
     ...gatewayReading({ store, notes, durability: config.durability, countLookup }),
-    references: new References({ notes, store, retention, isShared, clock }),
+    references: new References({ notes, store, retention, isShared, clock, valuesAreParts }),
     lfsObjects: new LfsObjects({ notes, store, retention, kv: parts.kv }),
     random,
     isEncrypted: config.tls !== undefined,

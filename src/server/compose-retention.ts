@@ -62,6 +62,11 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   const byMetadata = new NeededBlobs({ kv, clock, kinds });
   const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
+  // Also a node without gateways must not collect the values of keys on other nodes.
+  const findReferenced = async (some: readonly BlobHash[]) => {
+    const found = copies?.isReplicated ? copies.clusterNotes.replicated.findReferences(some) : referenced?.find(some);
+    return ((await found) ?? []).map(({ blob }) => blob);
+  };
   const shared = () => (own instanceof BucketStore ? own : copies?.isReplicated ? copies.sweeps : undefined);
   const guard = await composeMetadataGuard({
     ...parts,
@@ -72,7 +77,7 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   const letGo = (need: Need) => collector.letGo(need);
   const holds = new PartHolds(numbers.holds, letGo);
   const retaining = new RetainingStore({
-    ...{ store: promising(blobs, numbers), needed, holds, clock, kv, shared },
+    ...{ store: promising(blobs, numbers), needed, findReferenced, holds, clock, kv, shared },
     onLetGo: letGo,
     distrust: () => guard.refusal,
   });
@@ -91,6 +96,8 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
     await cache.start({
       ...{ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining },
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
+      evictParts: async (some) =>
+        some.length === 0 ? [] : retaining.sweep(await findReferenced(some), { evicts: true }),
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());

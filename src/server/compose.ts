@@ -23,7 +23,7 @@ import { openNodes } from './compose-cluster.js';
 import { composeCopies } from './compose-copies.js';
 import { composeFaces, type Faces } from './compose-faces.js';
 import { composeFiles, type FilesComposition } from './compose-files.js';
-import { composeGateways } from './compose-gateways.js';
+import { composeGateways, keepsKeyValues } from './compose-gateways.js';
 import { composeRetention, hasNotes, type RetentionComposition } from './compose-retention.js';
 import { composeScrubber } from './compose-scrubber.js';
 import type { ServerConfig } from './config.js';
@@ -175,7 +175,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
   // What clients and other nodes talk to.
   const gateways = hasNotes(own)
     ? composeGateways({
-        ...{ ...common, own, copies, store, kv, retention: retaining, isShared },
+        ...{ ...common, own, copies, store, kv, nodes: nodes.nodes, retention: retaining, isShared },
         countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
       })
     : undefined;
@@ -212,7 +212,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
           }
         : undefined,
     async join(url) {
-      await cluster.join(url, copies?.capabilities ?? []);
+      await cluster.join(url, [...(copies?.capabilities ?? []), keepsKeyValues]);
       await copies?.start(cluster.member);
     },
     close: () => closers.close(),

@@ -67,15 +67,14 @@ export async function countedLookup(
 
 /** Stores the request's body under the key, in the place of what was there. */
 export async function writeValue(
-  { blobs, references }: GatewayParts,
+  { references }: GatewayParts,
   exchange: Exchange,
   name: ReferenceName,
   details: Reference['details'] = {},
 ): Promise<void> {
   checkedName(name);
   const declared = declaredBytes(exchange);
-  const { digest } = await blobs.write(readBatches(exchange, declared), { signal: exchange.signal, size: declared });
-  await references.set(name, digest, details);
+  await references.put(name, readBatches(exchange, declared), { signal: exchange.signal, size: declared, details });
 }
 
 /**

@@ -13,6 +13,7 @@ import { SegmentFiles } from '../../log/segment-files.js';
 import { LargeHandle } from '../blob-handles.js';
 import { type BlobRecord, decodeBlobRecord, rowOf } from '../blob-records.js';
 import { openSharedLargeFile } from '../files/large-files.js';
+import { NoteReader } from '../notes/note-reader.js';
 import { type BlobPlaces, isSameRow, openBlob } from '../open-blob.js';
 import { type BlobRow, BlobTable } from '../rows/blob-table.js';
 import { type OnRead, verifyBlob } from '../scrub/verify-blob.js';
@@ -40,6 +41,8 @@ export interface CheckedBlobs {
   readonly late: ReadonlySet<string>;
   /** Opens blobs where the log says that they are. */
   readonly store: Pick<BlobStore, 'open'>;
+  /** Those that are whole, in no order. */
+  notes(): AsyncIterable<Uint8Array>;
   close(): void;
 }
 
@@ -95,6 +98,14 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     damaged,
     late,
     store: { open: (hash) => openBlob(places, hash) },
+    async *notes() {
+      const keys: BlobHash[] = [];
+      table.forEach((key, { note }) => {
+        if (note) keys.push(key);
+      });
+      const reader = new NoteReader({ ...places, damaged: async () => {} });
+      for (const key of keys) yield* (await reader.read([key])).filter((note) => note !== undefined);
+    },
     close: () => segments.close(),
   };
 }

@@ -23,6 +23,7 @@ import { distrustMetadata } from '../../retain/known-metadata.js';
 import { unfinishedRestoreFile } from '../backup/unfinished-restore.js';
 import { serverConfig } from '../config.js';
 import { isReadOnly, openDataDirectory, refuseBucket } from '../data-directory.js';
+import { dataKinds } from '../data-kinds.js';
 import { knownMetadataFile } from '../known-metadata-file.js';
 import { createLogger } from '../logger.js';
 import { readReachedRevision } from '../metadata-progress.js';
@@ -247,8 +248,14 @@ function holds({ segment, offset, length }: LogFlaw, place: LogPosition): boolea
 async function checkNeeds(parts: CheckParts, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
   const needs = await checkGroupOrLocal(parts, blobs, names);
   const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `needed by ${neededBy}`;
+  const byNotes = new Map<string, NeedyBlob>();
+  for await (const note of blobs.damaged.size > 0 ? blobs.notes() : []) {
+    const hash = dataKinds.referenceIn(note);
+    if (hash && blobs.damaged.has(hashKey(hash)))
+      byNotes.set(hashKey(hash), { hash, neededBy: 'a key of a build tool' });
+  }
   for (const [key, { hash, what }] of blobs.damaged) {
-    const need = needs?.get(key);
+    const need = needs?.get(key) ?? byNotes.get(key);
     const use = needs === undefined ? 'nobody knows what needs it' : need ? about(need) : 'nothing needs it';
     parts.report({
       where: formatHash(hash),

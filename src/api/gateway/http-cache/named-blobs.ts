@@ -48,6 +48,6 @@ async function hasArchive({ blobs, notes }: GatewayReading, folder: ReferenceNam
   if (path === undefined) return true;
   const archive = await readReference(notes, { ...folder, key: folder.key + path });
   if (archive === undefined) return false;
-  const [stat] = await blobs.stat([archive.blob.hash], { kept: true });
+  const [stat] = await blobs.stat([archive.blob.hash], { held: true });
   return stat !== undefined;
 }

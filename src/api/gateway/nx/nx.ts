@@ -35,7 +35,7 @@ export function nxRoutes(parts: GatewayParts): Route[] {
         handle: (exchange, ...path) =>
           toldAs(exchange, 'permission_denied', 403, async () => {
             const reference = await readReference(parts.notes, nameOf(path));
-            const [stat] = reference ? await parts.blobs.stat([reference.blob.hash], { kept: true }) : [];
+            const [stat] = reference ? await parts.blobs.stat([reference.blob.hash], { held: true }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is stored already');
             await writeValue(parts, exchange, nameOf(path));
             return { status: 200, headers: {} };

@@ -58,8 +58,7 @@ export async function updateActionResult(
   storeFor(parts, request.digestFunction);
   const { actionResult } = request;
   if (actionResult === undefined) throw new CairnError('invalid_argument', 'the result is missing');
-  const { digest } = await orFinalRefusal(parts.blobs.write(toBinary(ActionResultSchema, actionResult)));
-  await orFinalRefusal(parts.references.set(name, digest));
+  await orFinalRefusal(parts.references.put(name, toBinary(ActionResultSchema, actionResult)));
   return actionResult;
 }
 
