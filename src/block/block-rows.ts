@@ -21,6 +21,7 @@ export interface BlockVersion {
 const hex16 = (value: bigint) => value.toString(16).padStart(16, '0');
 
 export const blockKeys = {
+  files: () => textKey('block/file/'),
   file: (ino: bigint) => textKey(`block/file/${hex16(ino)}`),
   allVersions: () => textKey('block/version/'),
   versions: (ino: bigint) => textKey(`block/version/${hex16(ino)}/`),

@@ -8,7 +8,7 @@ import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../base/k
 import { NameLocks } from '../base/name-locks.js';
 import type { Random } from '../base/random.js';
 import { untilCommitted } from '../meta/commit-retry.js';
-import { prefixRange, unchanged } from '../meta/keys.js';
+import { nextKey, prefixRange, unchanged } from '../meta/keys.js';
 import type { KeyValue, KvStore } from '../meta/kv.js';
 import type { Retention } from '../retain/retaining-store.js';
 import type { BlockPart } from './block-node.js';
@@ -145,16 +145,50 @@ export class NumberedFiles {
   async prune(ino: bigint, rule: KeepRule, { before, isQuestion }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
     const { kv, store, retention } = this.#parts;
-    // Nobody adds a version before the newest, and that one stays: so no compare is needed.
-    await this.#read(ino);
+    const { item } = await this.#read(ino);
     const pruned = await unkept(this.#allVersions(ino), rule, before);
     if (isQuestion || pruned.length === 0) return pruned;
-    await kv.txn({
+    // Writers only add newer versions. But the file may have been deleted, and written again with the same version numbers.
+    const { succeeded } = await kv.txn({
+      compares: [{ key: item.key, target: 'createRevision', is: '=', value: item.createRevision }],
       success: pruned.map(({ version }) => ({ kind: 'delete', range: { start: blockKeys.version(ino, version) } })),
     });
+    if (!succeeded) throw noFile(ino);
     const roots = pruned.map(({ tree }) => tree.blob);
     retention.letGo(blocksNeed(store, roots));
     return pruned;
+  }
+
+  /** The newest version of each file whose number is greater than `after`, in order of the numbers. */
+  async list(after: bigint, limit: number): Promise<BlockVersion[]> {
+    const { items } = await this.#parts.kv.range(prefixRange(blockKeys.files()), {
+      after: blockKeys.file(after),
+      limit,
+    });
+    return items.map(({ value }) => decodeBlockVersion(value));
+  }
+
+  /** Deletes the file with all its versions; the newest goes last, so an interruption leaves a whole file. `not_found` if there is none. */
+  async remove(ino: bigint): Promise<void> {
+    const { kv, store, retention } = this.#parts;
+    const removePage = async (): Promise<'removed' | 'more' | undefined> => {
+      const { item, row } = await this.#read(ino);
+      const newest = blockKeys.version(ino, row.version);
+      const { items, more } = await kv.range(prefixRange(blockKeys.versions(ino)), { after: newest });
+      const end = nextKey(items.at(-1)?.key ?? newest);
+      const ranges = more ? [{ start: nextKey(newest), end }] : [{ start: newest, end }, { start: item.key }];
+      const { succeeded } = await kv.txn({
+        compares: [unchanged(item.key, item)],
+        success: ranges.map((range) => ({ kind: 'delete', range })),
+      });
+      if (!succeeded) return undefined;
+      const roots = [row, ...items.map(({ value }) => decodeBlockVersion(value))].map(({ tree }) => tree.blob);
+      retention.letGo(blocksNeed(store, roots));
+      return more ? 'more' : 'removed';
+    };
+    await this.#turns.hold(`${ino}`, async () => {
+      while ((await untilCommitted(this.#parts, removePage)) === 'more');
+    });
   }
 
   async *#allVersions(ino: bigint): AsyncGenerator<BlockVersion> {

@@ -29,7 +29,7 @@ const inoHelp = 'the number of the file, of your choice';
 export function addBlockCommand(program: Command): void {
   const block = program
     .command('block')
-    .description('files of numbered blocks, of which each write makes a version: write, read, versions, prune');
+    .description('files of numbered blocks, of which each write makes a version: write, read, ls, versions, prune, rm');
   addSharedOptions(block.command('write'))
     .description('append blocks, or store one at its place; prints the number of each')
     .argument('<ino>', inoHelp)
@@ -48,6 +48,15 @@ export function addBlockCommand(program: Command): void {
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action((ino: string, flags: ReadFlags, command: Command) =>
       run(command, (blocks, context) => read(blocks, context, parseIno(ino), flags)),
+    );
+  addSharedOptions(block.command('ls'))
+    .description('print "ino<tab>version<tab>time<tab>blocks<tab>bytes" for the newest version of every file')
+    .action((_flags: object, command: Command) => run(command, list));
+  addSharedOptions(block.command('rm'))
+    .description('delete a file with all its versions')
+    .argument('<ino>', inoHelp)
+    .action((ino: string, _flags: object, command: Command) =>
+      run(command, (blocks, { signal }) => blocks.remove(parseIno(ino), { signal })),
     );
   addSharedOptions(block.command('versions'))
     .description('print "version<tab>time<tab>blocks<tab>bytes" for every version, the newest first')
@@ -140,6 +149,16 @@ async function show({ output, json }: CommandContext, versions: AsyncIterable<Bl
     const time = formatTime(storedAt);
     if (json) output.line(JSON.stringify({ ...version, storedAt: time }));
     else output.line([version.version, time, version.end, version.bytes].join('\t'));
+    await output.room();
+  }
+}
+
+async function list(blocks: BlockClient, { output, json, signal }: CommandContext): Promise<void> {
+  for await (const { ino, storedAt, ...version } of blocks.list({ signal })) {
+    const time = formatTime(storedAt);
+    // A JSON number cannot hold every ino.
+    if (json) output.line(JSON.stringify({ ino: `${ino}`, ...version, storedAt: time }));
+    else output.line([ino, version.version, time, version.end, version.bytes].join('\t'));
     await output.room();
   }
 }

@@ -5,7 +5,11 @@ import { CairnError } from '../base/errors.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import { limits } from '../base/limits.js';
 import { crc32 } from '../base/node/crc32.js';
-import { BlockService, type BlockVersion as Message } from '../gen/cairn/v1/block_service_pb.js';
+import {
+  BlockService,
+  type ListNumberedFilesResponse,
+  type BlockVersion as Message,
+} from '../gen/cairn/v1/block_service_pb.js';
 import { StorageService } from '../gen/hugo/v1/storage/storage_pb.js';
 import { checkSequence } from './arguments.js';
 import { called, streamed } from './called.js';
@@ -119,6 +123,24 @@ export class BlockClient {
     return paged((pageToken) =>
       called(this.#versions.listVersions({ ...request, pageToken }, signal && { signal }), signal),
     );
+  }
+
+  /** All numbered files, each with its newest version, in order of their numbers. */
+  async *list({ signal }: CallOptions = {}): AsyncGenerator<BlockVersion & { readonly ino: bigint }> {
+    for (let afterIno: bigint | undefined = 0n; afterIno !== undefined; ) {
+      const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: limits.shortPageCountMax };
+      const page: ListNumberedFilesResponse = await called(
+        this.#versions.listNumberedFiles(request, signal && { signal }),
+        signal,
+      );
+      for (const { ino, version } of page.files) yield { ino, ...decode(version!) };
+      afterIno = page.files.at(-1)?.ino;
+    }
+  }
+
+  /** Deletes the file with all its versions. Throws `not_found` if there is none. */
+  async remove(ino: FileNumber, { signal }: CallOptions = {}): Promise<void> {
+    await called(this.#versions.deleteNumberedFile({ ino: BigInt(ino) }, signal && { signal }), signal);
   }
 
   /** Makes a version that has no blocks from `end` on. */

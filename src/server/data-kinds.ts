@@ -91,7 +91,7 @@ const blocks: DataKind = {
   evictable: false,
   prefixes: ['block/'],
   roots: ({ store }) => [blockRoots(store)],
-  list: listRows('block/file/', ({ value }) => `${decodeBlockVersion(value).ino}`),
+  list: listRows(keyText(blockKeys.files()), ({ value }) => `${decodeBlockVersion(value).ino}`),
   async select(_store, name) {
     if (!/^\d{1,20}$/.test(name)) return undefined;
     return { rows: [prefixRange(blockKeys.versions(BigInt(name))), { start: blockKeys.file(BigInt(name)) }] };

@@ -68,7 +68,14 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
     checkMetadata: 'admin',
   }),
   ...service(StorageService, { read: 'read', streamRead: 'read', write: 'write', streamWrite: 'write' }),
-  ...service(BlockService, { stat: 'read', listVersions: 'read', pruneVersions: 'delete', truncate: 'write' }),
+  ...service(BlockService, {
+    stat: 'read',
+    listVersions: 'read',
+    pruneVersions: 'delete',
+    truncate: 'write',
+    listNumberedFiles: 'read',
+    deleteNumberedFile: 'delete',
+  }),
   ...service(StreamService, {
     publish: 'write',
     appendRecords: 'write',

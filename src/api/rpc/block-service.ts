@@ -14,6 +14,14 @@ export function blockService(files: NumberedFiles): ServiceImpl<typeof BlockServ
     listVersions: (request) => listVersions(files, request),
     pruneVersions: (request) => pruneVersions(files, request),
     truncate: async ({ ino, end }) => ({ version: message(await files.truncate(ino, Number(end))) }),
+    async listNumberedFiles({ afterIno, pageSize }) {
+      const found = await files.list(afterIno, shortPageCount(pageSize));
+      return { files: found.map((version) => ({ ino: version.ino, version: message(version) })) };
+    },
+    async deleteNumberedFile({ ino }) {
+      await files.remove(ino);
+      return {};
+    },
   };
 }
 

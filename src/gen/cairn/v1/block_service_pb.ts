@@ -10,7 +10,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file cairn/v1/block_service.proto.
  */
 export const file_cairn_v1_block_service: GenFile = /*@__PURE__*/
-  fileDesc("ChxjYWlybi92MS9ibG9ja19zZXJ2aWNlLnByb3RvEghjYWlybi52MSJsCgxCbG9ja1ZlcnNpb24SDwoHdmVyc2lvbhgBIAEoBBIUCgxzdG9yZWRfYXRfbXMYAiABKAMSCwoDZW5kGAMgASgEEhMKC2Jsb2NrX2NvdW50GAQgASgEEhMKC2Jsb2NrX2J5dGVzGAUgASgEIiYKF0Jsb2NrU2VydmljZVN0YXRSZXF1ZXN0EgsKA2lubxgBIAEoBCJDChhCbG9ja1NlcnZpY2VTdGF0UmVzcG9uc2USJwoHdmVyc2lvbhgBIAEoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbiJJChNMaXN0VmVyc2lvbnNSZXF1ZXN0EgsKA2lubxgBIAEoBBIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJuChRMaXN0VmVyc2lvbnNSZXNwb25zZRIoCgh2ZXJzaW9ucxgBIAMoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMimgEKFFBydW5lVmVyc2lvbnNSZXF1ZXN0EgsKA2lubxgBIAEoBBIRCglrZWVwX2xhc3QYAiABKAQSEgoKa2VlcF9kYWlseRgDIAEoBBITCgtrZWVwX3dlZWtseRgEIAEoBBIUCgxrZWVwX21vbnRobHkYBSABKAQSDwoHZHJ5X3J1bhgGIAEoCBISCgpwYWdlX3Rva2VuGAcgASgJIloKFVBydW5lVmVyc2lvbnNSZXNwb25zZRIoCgh2ZXJzaW9ucxgBIAMoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiKwoPVHJ1bmNhdGVSZXF1ZXN0EgsKA2lubxgBIAEoBBILCgNlbmQYAiABKAQiOwoQVHJ1bmNhdGVSZXNwb25zZRInCgd2ZXJzaW9uGAEgASgLMhYuY2Fpcm4udjEuQmxvY2tWZXJzaW9uMsECCgxCbG9ja1NlcnZpY2USTQoEU3RhdBIhLmNhaXJuLnYxLkJsb2NrU2VydmljZVN0YXRSZXF1ZXN0GiIuY2Fpcm4udjEuQmxvY2tTZXJ2aWNlU3RhdFJlc3BvbnNlEk0KDExpc3RWZXJzaW9ucxIdLmNhaXJuLnYxLkxpc3RWZXJzaW9uc1JlcXVlc3QaHi5jYWlybi52MS5MaXN0VmVyc2lvbnNSZXNwb25zZRJQCg1QcnVuZVZlcnNpb25zEh4uY2Fpcm4udjEuUHJ1bmVWZXJzaW9uc1JlcXVlc3QaHy5jYWlybi52MS5QcnVuZVZlcnNpb25zUmVzcG9uc2USQQoIVHJ1bmNhdGUSGS5jYWlybi52MS5UcnVuY2F0ZVJlcXVlc3QaGi5jYWlybi52MS5UcnVuY2F0ZVJlc3BvbnNlQh5aHGNhaXJuL3Byb3RvL2NhaXJuL3YxO2NhaXJudjFiBnByb3RvMw");
+  fileDesc("ChxjYWlybi92MS9ibG9ja19zZXJ2aWNlLnByb3RvEghjYWlybi52MSJsCgxCbG9ja1ZlcnNpb24SDwoHdmVyc2lvbhgBIAEoBBIUCgxzdG9yZWRfYXRfbXMYAiABKAMSCwoDZW5kGAMgASgEEhMKC2Jsb2NrX2NvdW50GAQgASgEEhMKC2Jsb2NrX2J5dGVzGAUgASgEIiYKF0Jsb2NrU2VydmljZVN0YXRSZXF1ZXN0EgsKA2lubxgBIAEoBCJDChhCbG9ja1NlcnZpY2VTdGF0UmVzcG9uc2USJwoHdmVyc2lvbhgBIAEoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbiJJChNMaXN0VmVyc2lvbnNSZXF1ZXN0EgsKA2lubxgBIAEoBBIRCglwYWdlX3NpemUYAiABKAUSEgoKcGFnZV90b2tlbhgDIAEoCSJuChRMaXN0VmVyc2lvbnNSZXNwb25zZRIoCgh2ZXJzaW9ucxgBIAMoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEwoLdG90YWxfY291bnQYAyABKAMimgEKFFBydW5lVmVyc2lvbnNSZXF1ZXN0EgsKA2lubxgBIAEoBBIRCglrZWVwX2xhc3QYAiABKAQSEgoKa2VlcF9kYWlseRgDIAEoBBITCgtrZWVwX3dlZWtseRgEIAEoBBIUCgxrZWVwX21vbnRobHkYBSABKAQSDwoHZHJ5X3J1bhgGIAEoCBISCgpwYWdlX3Rva2VuGAcgASgJIloKFVBydW5lVmVyc2lvbnNSZXNwb25zZRIoCgh2ZXJzaW9ucxgBIAMoCzIWLmNhaXJuLnYxLkJsb2NrVmVyc2lvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiKwoPVHJ1bmNhdGVSZXF1ZXN0EgsKA2lubxgBIAEoBBILCgNlbmQYAiABKAQiOwoQVHJ1bmNhdGVSZXNwb25zZRInCgd2ZXJzaW9uGAEgASgLMhYuY2Fpcm4udjEuQmxvY2tWZXJzaW9uIkAKGExpc3ROdW1iZXJlZEZpbGVzUmVxdWVzdBIRCglhZnRlcl9pbm8YASABKAQSEQoJcGFnZV9zaXplGAIgASgFIpIBChlMaXN0TnVtYmVyZWRGaWxlc1Jlc3BvbnNlEjcKBWZpbGVzGAEgAygLMiguY2Fpcm4udjEuTGlzdE51bWJlcmVkRmlsZXNSZXNwb25zZS5GaWxlGjwKBEZpbGUSCwoDaW5vGAEgASgEEicKB3ZlcnNpb24YAiABKAsyFi5jYWlybi52MS5CbG9ja1ZlcnNpb24iKAoZRGVsZXRlTnVtYmVyZWRGaWxlUmVxdWVzdBILCgNpbm8YASABKAQiHAoaRGVsZXRlTnVtYmVyZWRGaWxlUmVzcG9uc2UygAQKDEJsb2NrU2VydmljZRJNCgRTdGF0EiEuY2Fpcm4udjEuQmxvY2tTZXJ2aWNlU3RhdFJlcXVlc3QaIi5jYWlybi52MS5CbG9ja1NlcnZpY2VTdGF0UmVzcG9uc2USTQoMTGlzdFZlcnNpb25zEh0uY2Fpcm4udjEuTGlzdFZlcnNpb25zUmVxdWVzdBoeLmNhaXJuLnYxLkxpc3RWZXJzaW9uc1Jlc3BvbnNlElAKDVBydW5lVmVyc2lvbnMSHi5jYWlybi52MS5QcnVuZVZlcnNpb25zUmVxdWVzdBofLmNhaXJuLnYxLlBydW5lVmVyc2lvbnNSZXNwb25zZRJBCghUcnVuY2F0ZRIZLmNhaXJuLnYxLlRydW5jYXRlUmVxdWVzdBoaLmNhaXJuLnYxLlRydW5jYXRlUmVzcG9uc2USXAoRTGlzdE51bWJlcmVkRmlsZXMSIi5jYWlybi52MS5MaXN0TnVtYmVyZWRGaWxlc1JlcXVlc3QaIy5jYWlybi52MS5MaXN0TnVtYmVyZWRGaWxlc1Jlc3BvbnNlEl8KEkRlbGV0ZU51bWJlcmVkRmlsZRIjLmNhaXJuLnYxLkRlbGV0ZU51bWJlcmVkRmlsZVJlcXVlc3QaJC5jYWlybi52MS5EZWxldGVOdW1iZXJlZEZpbGVSZXNwb25zZUIeWhxjYWlybi9wcm90by9jYWlybi92MTtjYWlybnYxYgZwcm90bzM");
 
 /**
  * @generated from message cairn.v1.BlockVersion
@@ -276,6 +276,103 @@ export const TruncateResponseSchema: GenMessage<TruncateResponse> = /*@__PURE__*
   messageDesc(file_cairn_v1_block_service, 8);
 
 /**
+ * @generated from message cairn.v1.ListNumberedFilesRequest
+ */
+export type ListNumberedFilesRequest = Message<"cairn.v1.ListNumberedFilesRequest"> & {
+  /**
+   * Only files with a greater number.
+   *
+   * @generated from field: uint64 after_ino = 1;
+   */
+  afterIno: bigint;
+
+  /**
+   * 0 means 20; more than 100 means 100.
+   *
+   * @generated from field: int32 page_size = 2;
+   */
+  pageSize: number;
+};
+
+/**
+ * Describes the message cairn.v1.ListNumberedFilesRequest.
+ * Use `create(ListNumberedFilesRequestSchema)` to create a new message.
+ */
+export const ListNumberedFilesRequestSchema: GenMessage<ListNumberedFilesRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_block_service, 9);
+
+/**
+ * @generated from message cairn.v1.ListNumberedFilesResponse
+ */
+export type ListNumberedFilesResponse = Message<"cairn.v1.ListNumberedFilesResponse"> & {
+  /**
+   * Empty when there are no more.
+   *
+   * @generated from field: repeated cairn.v1.ListNumberedFilesResponse.File files = 1;
+   */
+  files: ListNumberedFilesResponse_File[];
+};
+
+/**
+ * Describes the message cairn.v1.ListNumberedFilesResponse.
+ * Use `create(ListNumberedFilesResponseSchema)` to create a new message.
+ */
+export const ListNumberedFilesResponseSchema: GenMessage<ListNumberedFilesResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_block_service, 10);
+
+/**
+ * @generated from message cairn.v1.ListNumberedFilesResponse.File
+ */
+export type ListNumberedFilesResponse_File = Message<"cairn.v1.ListNumberedFilesResponse.File"> & {
+  /**
+   * @generated from field: uint64 ino = 1;
+   */
+  ino: bigint;
+
+  /**
+   * @generated from field: cairn.v1.BlockVersion version = 2;
+   */
+  version?: BlockVersion | undefined;
+};
+
+/**
+ * Describes the message cairn.v1.ListNumberedFilesResponse.File.
+ * Use `create(ListNumberedFilesResponse_FileSchema)` to create a new message.
+ */
+export const ListNumberedFilesResponse_FileSchema: GenMessage<ListNumberedFilesResponse_File> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_block_service, 10, 0);
+
+/**
+ * @generated from message cairn.v1.DeleteNumberedFileRequest
+ */
+export type DeleteNumberedFileRequest = Message<"cairn.v1.DeleteNumberedFileRequest"> & {
+  /**
+   * @generated from field: uint64 ino = 1;
+   */
+  ino: bigint;
+};
+
+/**
+ * Describes the message cairn.v1.DeleteNumberedFileRequest.
+ * Use `create(DeleteNumberedFileRequestSchema)` to create a new message.
+ */
+export const DeleteNumberedFileRequestSchema: GenMessage<DeleteNumberedFileRequest> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_block_service, 11);
+
+/**
+ * @generated from message cairn.v1.DeleteNumberedFileResponse
+ */
+export type DeleteNumberedFileResponse = Message<"cairn.v1.DeleteNumberedFileResponse"> & {
+};
+
+/**
+ * Describes the message cairn.v1.DeleteNumberedFileResponse.
+ * Use `create(DeleteNumberedFileResponseSchema)` to create a new message.
+ */
+export const DeleteNumberedFileResponseSchema: GenMessage<DeleteNumberedFileResponse> = /*@__PURE__*/
+  messageDesc(file_cairn_v1_block_service, 12);
+
+/**
  * What hugo.v1.storage.StorageService does not tell of numbered files: their versions.
  *
  * @generated from service cairn.v1.BlockService
@@ -320,6 +417,26 @@ export const BlockService: GenService<{
     methodKind: "unary";
     input: typeof TruncateRequestSchema;
     output: typeof TruncateResponseSchema;
+  },
+  /**
+   * All numbered files with their newest versions, in order of their numbers.
+   *
+   * @generated from rpc cairn.v1.BlockService.ListNumberedFiles
+   */
+  listNumberedFiles: {
+    methodKind: "unary";
+    input: typeof ListNumberedFilesRequestSchema;
+    output: typeof ListNumberedFilesResponseSchema;
+  },
+  /**
+   * Deletes a file with all its versions. `not_found` if there is none.
+   *
+   * @generated from rpc cairn.v1.BlockService.DeleteNumberedFile
+   */
+  deleteNumberedFile: {
+    methodKind: "unary";
+    input: typeof DeleteNumberedFileRequestSchema;
+    output: typeof DeleteNumberedFileResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_cairn_v1_block_service, 0);

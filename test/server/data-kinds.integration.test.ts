@@ -1,0 +1,315 @@
+// Every operation over every kind of data in the registry, through the commands. A kind without a sample fails the first test.
+
+import { createHash } from 'node:crypto';
+import { cp, mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { FileClient } from '../../src/client/files/file-client.js';
+import type { DataKind } from '../../src/retain/data-kind.js';
+import { dataKinds } from '../../src/server/data-kinds.js';
+import { runCairn, startCairnServer } from '../support/cairn-process.js';
+import { seededRandom } from '../support/random.js';
+
+const password = 'correct horse';
+let work: string;
+
+/** A server, which has the account `root` or none. */
+async function start(name: string, ...flags: string[]) {
+  const server = await startCairnServer(['--data', join(work, name), '--gateway', 'all', ...flags]);
+  const { url } = server;
+  let token: string | undefined;
+  const run = (...args: string[]) => runCairn(args, { server: url, env: token ? { CAIRN_TOKEN: token } : {} });
+  const ok = async (...args: string[]) => {
+    const { code, stdout, stderr } = await run(...args);
+    expect(code, `${args.join(' ')}: ${stderr}`).toBe(exitCodes.ok);
+    return stdout;
+  };
+  const logIn = async () => {
+    const { stdout } = await runCairn(['token', 'create', '--user', 'root'], {
+      server: url,
+      env: { CAIRN_PASSWORD: password },
+    });
+    token = stdout.split('\n')[0];
+  };
+  const http = async (method: string, path: string, body?: string) => {
+    const headers = token ? { authorization: `Bearer ${token}` } : {};
+    return (await fetch(url + path, { method, headers, ...(body !== undefined && { body }) })).text();
+  };
+  if ((await run('ls')).code !== exitCodes.ok) await logIn();
+  return { url, run, ok, http, logIn, stop: () => server.stop() };
+}
+type Server = Awaited<ReturnType<typeof start>>;
+
+/** So long that its blob has a file of its own, and too short to be cut. */
+const contentOf = (kind: string) => Buffer.from(seededRandom(kind.length).bytes(35_000)).toString('hex') + kind;
+const sha256Of = (text: string) => createHash('sha256').update(text).digest('hex');
+const pathOf = (kind: string) => join(work, 'input', kind, 'content');
+const hashOf = async (kind: string) => (await runCairn(['hash', pathOf(kind)])).stdout.split(/\s/)[0]!;
+const uploadBytes = 3 << 20;
+
+interface Sample {
+  /** Stores the content, and returns the name that the registry lists. */
+  store(server: Server, content: string): Promise<string>;
+  isWhole(server: Server, content: string, name: string): Promise<boolean>;
+  /** What `why`, `scrub` and `fsck` say needs its blobs. */
+  readonly neededBy?: RegExp;
+  /** What `du` lists. */
+  readonly usage?: string;
+}
+
+const prints = async (server: Server, content: string, ...args: string[]) =>
+  (await server.run(...args)).stdout === content;
+const overHttp = (path: (content: string) => string, name: (content: string) => string) => ({
+  store: (server: Server, content: string) => server.http('PUT', path(content), content).then(() => name(content)),
+  isWhole: async (server: Server, content: string) => (await server.http('GET', path(content))) === content,
+});
+
+const samples: Readonly<Record<string, Sample>> = {
+  blob: {
+    store: async (server) => (await server.ok('put', pathOf('blob'))).split(/\s/)[0]!,
+    isWhole: (server, content, name) => prints(server, content, 'get', name),
+  },
+  file: {
+    store: (server) => server.ok('file', 'put', pathOf('file')).then(() => 'content'),
+    async isWhole(server, content) {
+      const [id] = (await server.ok('file', 'ls')).split('\t');
+      return (await server.http('GET', `/api/v1/files/${id}`)) === content;
+    },
+    neededBy: /the file "content"/,
+    usage: 'file\tcontent',
+  },
+  upload: {
+    async store({ url }) {
+      const files = new FileClient({ addresses: [url] });
+      const session = await files.createUploadSession('unfinished', 2 * uploadBytes);
+      await session.uploadChunk(seededRandom(99).bytes(uploadBytes));
+      files.close();
+      return session.uploadId;
+    },
+    // Bytes behind the last whole chunk are sent again on another machine.
+    isWhole: async (server, _content, id) =>
+      /"uploaded_size":[1-9]/.test(await server.http('GET', `/api/v1/uploads/${id}`)),
+    neededBy: /the upload/,
+  },
+  tree: {
+    store: (server) => server.ok('sync', join(work, 'input/tree'), '--name', 'docs').then(() => 'docs'),
+    isWhole: (server, content) => prints(server, content, 'cat', 'docs', 'content'),
+    neededBy: /the tree "docs@1"/,
+    usage: 'tree\tdocs',
+  },
+  pin: {
+    async store(server) {
+      await server.ok('sync', join(work, 'input/pin'), '--name', 'pinned');
+      await server.ok('pin', 'add', 'release', (await server.ok('trees', 'pinned')).trimEnd().split('\t').at(-1)!);
+      await server.ok('trees', 'rm', 'pinned');
+      return 'release';
+    },
+    isWhole: async (server, content) =>
+      (await server.ok('pin')).includes('release') && prints(server, content, 'get', await hashOf('pin')),
+    neededBy: /the pin "release"/,
+    usage: 'pin\trelease',
+  },
+  blocks: {
+    store: (server) => server.ok('block', 'write', '7', pathOf('blocks')).then(() => '7'),
+    isWhole: (server, content) => prints(server, content, 'block', 'read', '7'),
+    neededBy: /the numbered file 7/,
+    usage: 'blocks\t7',
+  },
+  stream: {
+    store: (server) => server.ok('stream', 'publish', 'news', pathOf('stream')).then(() => 'news'),
+    isWhole: (server, content) => prints(server, content, 'stream', 'follow', 'news'),
+    neededBy: /the stream "news"/,
+    usage: 'stream\tnews',
+  },
+  lfs: {
+    ...overHttp(
+      (content) => `/lfs/team/art/objects/${sha256Of(content)}`,
+      (content) => `team/art/${sha256Of(content)}`,
+    ),
+    neededBy: /the git-lfs object \w+ of "team\/art"/,
+    usage: 'lfs\tteam/art',
+  },
+  key: {
+    ...overHttp(
+      () => '/cache/ci/built',
+      () => 'http/ci/built',
+    ),
+    neededBy: /the reference "built"|a key of a build tool/,
+  },
+  alias: overHttp((content) => `/cache/ci/cas/${sha256Of(content)}`, sha256Of),
+  row: {
+    store: (server) => server.ok('meta', 'put', 'mine', 'a value').then(() => 'mine'),
+    isWhole: async (server) => (await server.run('meta', 'get', 'mine')).stdout.includes('a value'),
+  },
+  // The last one, since it closes the server to strangers.
+  account: {
+    async store(server) {
+      await runCairn(['user', 'add', 'root', '--role', 'admin'], { server: server.url, input: `${password}\n` });
+      await server.logIn();
+      return 'root';
+    },
+    isWhole: async (server) => (await server.run('user', 'list')).stdout.includes('root'),
+  },
+};
+
+const kindNames = dataKinds.all.map(({ name }) => name).sort();
+const kindsThat = (has: (kind: DataKind) => unknown) =>
+  dataKinds.all
+    .filter(has)
+    .map(({ name }) => name)
+    .sort();
+/** By kind: the sample's name, and the blobs that storing it has added. */
+const stored = new Map<string, { readonly name: string; readonly blobs: readonly string[] }>();
+const blobsAt = async (server: Server) => (await server.ok('ls')).match(/blake3:\w+/g) ?? [];
+
+async function wholeKinds(server: Server): Promise<string[]> {
+  const whole: string[] = [];
+  for (const [kind, { name }] of stored)
+    if (await samples[kind]!.isWhole(server, contentOf(kind), name)) whole.push(kind);
+  return whole.sort();
+}
+
+/** Runs a server on a copy of the store that has all samples. */
+async function withCopy(name: string, flags: string[], body: (server: Server) => Promise<void>): Promise<void> {
+  await cp(join(work, 'original'), join(work, name), { recursive: true });
+  await withServer(name, flags, body);
+}
+
+async function withServer(name: string, flags: string[], body: (server: Server) => Promise<void>): Promise<void> {
+  const server = await start(name, ...flags);
+  await body(server).finally(() => server.stop());
+}
+
+beforeAll(async () => {
+  work = await mkdtemp(join(tmpdir(), 'cairn-kinds-'));
+  await withServer('original', [], async (server) => {
+    let known: string[] = [];
+    for (const [kind, sample] of Object.entries(samples)) {
+      await mkdir(join(work, 'input', kind), { recursive: true });
+      await writeFile(pathOf(kind), contentOf(kind));
+      const name = await sample.store(server, contentOf(kind));
+      await server.ok('gc');
+      const blobs = await blobsAt(server);
+      stored.set(kind, { name, blobs: blobs.filter((blob) => !known.includes(blob)) });
+      known = blobs;
+    }
+    await server.ok('backup', join(work, 'place'));
+  });
+});
+afterAll(() => rm(work, { recursive: true }));
+
+it('has a sample of every kind, and says what needs it where the kind references blobs', () => {
+  expect(Object.keys(samples).sort()).toEqual(kindNames);
+  expect(kindNames.filter((kind) => samples[kind]!.neededBy)).toEqual(
+    kindsThat((kind) => kind.roots ?? kind.referenceIn),
+  );
+});
+
+it('gc keeps every kind; why, rm and du know what it references', () =>
+  withCopy('asked', [], async (server) => {
+    await server.ok('gc');
+    expect(await wholeKinds(server)).toEqual(kindNames);
+    const usage = await server.ok('du');
+    for (const [kind, { blobs }] of stored) {
+      const { neededBy, usage: line = '' } = samples[kind]!;
+      expect(usage).toContain(line);
+      if (blobs.length === 0) continue;
+      for (const why of (await server.ok('why', ...blobs)).trimEnd().split('\n'))
+        expect(why).toMatch(neededBy ?? 'by itself');
+      const deleted = (await server.run('rm', ...blobs)).stdout.match(/blake3:\w+/g) ?? [];
+      expect(deleted, kind).toEqual(neededBy === undefined ? blobs : []);
+    }
+  }));
+
+it('a cache evicts the evictable kinds, and no others', () =>
+  withCopy('cache', ['--max-size', '2MiB', '--keep', '1s'], async (server) => {
+    const evictable = kindsThat((kind) => kind.evictable).flatMap((kind) => stored.get(kind)!.blobs);
+    await expect
+      .poll(async () => (await blobsAt(server)).filter((blob) => evictable.includes(blob)), { interval: 500 })
+      .toEqual([]);
+    expect(await wholeKinds(server)).toEqual(kindsThat((kind) => !kind.evictable));
+  }));
+
+it('a backup lists every kind, and restores it into a directory', async () => {
+  const contents = (await runCairn(['backup', join(work, 'place'), '--contents'])).stdout.split('\n');
+  for (const [kind, { name }] of stored) expect(contents).toContain(`${kind}\t${name}`);
+  expect(contents.filter((line) => line.startsWith('row\t'))).toHaveLength(1);
+  expect(await runCairn(['restore', join(work, 'place'), '--data', join(work, 'restored')])).toMatchObject({ code: 0 });
+  await withServer('restored', [], async (server) => {
+    await server.ok('gc');
+    expect(await wholeKinds(server)).toEqual(kindNames);
+  });
+});
+
+it.each(['restore', 'move'])('%s gives a running server every kind, or names it and fails', (operation) =>
+  withCopy(`source of ${operation}`, [], (source) =>
+    withServer(`target of ${operation}`, [], async (target) => {
+      const run = (...flags: string[]) =>
+        operation === 'move'
+          ? source.run('move', target.url, ...flags)
+          : target.run('restore', join(work, 'place'), ...flags);
+      const { code, stderr } = await run();
+      expect(code, stderr).toBe(exitCodes.failed);
+      for (const kind of kindsThat((each) => each.staysWithServer))
+        expect(stderr).toContain(`left out: ${stored.get(kind)!.name}`);
+      expect(await run('--without-accounts')).toMatchObject({ code: exitCodes.ok, stderr: '' });
+      await target.ok('gc');
+      expect(await wholeKinds(target)).toEqual(kindsThat((kind) => !kind.staysWithServer));
+    }),
+  ),
+);
+
+it('restore gives a running server single items, or says that it cannot', () =>
+  withServer('single', [], async (server) => {
+    const restored: string[] = [];
+    for (const [kind, { name }] of stored) {
+      const { code, stderr } = await server.run('restore', join(work, 'place'), `${kind}:${name}`);
+      if (code === exitCodes.ok) restored.push(kind);
+      else expect(stderr).toContain(`a single ${kind} cannot be restored`);
+    }
+    await server.ok('gc');
+    expect(await wholeKinds(server)).toEqual(restored.sort());
+    expect(restored).toEqual(['alias', 'blob', 'blocks', 'file', 'lfs', 'pin', 'stream', 'tree']);
+    await server.ok('block', 'write', '7', pathOf('blob'));
+    expect((await server.run('restore', join(work, 'place'), 'blocks:7')).stderr).toContain('has another one');
+    for (const absent of ['pin:none', `blake3:${'1'.repeat(64)}`])
+      expect((await server.run('restore', join(work, 'place'), absent)).code).toBe(exitCodes.notFound);
+  }));
+
+it('fsck and scrub name every damaged kind, a backup keeps its copy, a move fails, and restore repairs it', async () => {
+  const [data, place] = [join(work, 'damaged'), join(work, 'pruned')];
+  await cp(join(work, 'original'), data, { recursive: true });
+  await cp(join(work, 'place'), place, { recursive: true });
+  for (const entry of await readdir(join(data, 'large'), { recursive: true, withFileTypes: true })) {
+    if (!entry.isFile()) continue;
+    const file = await open(join(entry.parentPath, entry.name), 'r+');
+    await file.write('damage', 1000).finally(() => file.close());
+  }
+  const expectAllNamed = (report: string) => {
+    for (const [kind, { blobs }] of stored) {
+      const line = report.split('\n').find((each) => blobs.some((blob) => each.startsWith(blob)));
+      if (blobs.length > 0) expect(line, kind).toMatch(samples[kind]!.neededBy ?? 'nothing needs it');
+    }
+  };
+  expectAllNamed((await runCairn(['fsck', '--data', data])).stdout);
+  await withServer('damaged', [], async (server) => {
+    const { stdout } = await server.run('scrub', '--now');
+    expectAllNamed(stdout);
+    expect(await server.run('backup', place, '--keep-last', '1')).toMatchObject({ code: exitCodes.corrupt });
+    await withServer('target of damaged', [], async ({ url }) => {
+      expect((await server.run('move', url, '--without-accounts')).stderr).toContain('damaged here, and so not moved');
+    });
+    await server.ok(
+      'cluster',
+      'maintenance',
+      /"nodeId":"([^"]+)"/.exec(await server.ok('cluster', 'nodes', '--json'))![1]!,
+      'off',
+    );
+    await server.ok('restore', place, ...stdout.match(/^blake3:\w+/gm)!);
+    await server.ok('scrub', '--now');
+    await server.ok('gc');
+    expect(await wholeKinds(server)).toEqual(kindNames);
+  });
+});
