@@ -8,7 +8,7 @@ import { formatBytes, formatPath } from './command/format.js';
 export function addDuCommand(program: Command): void {
   addSharedOptions(program.command('du'))
     .description(
-      'print "all<tab>alone<tab>kind<tab>name" for every file, named tree and pin: the bytes that it reaches with all its versions, and those that nothing else reaches; the largest first, and a total',
+      'print "all<tab>alone<tab>kind<tab>name" for every file, named tree, pin, numbered file, stream and git-lfs repository: the bytes that it reaches with all its versions, and those that nothing else reaches; the largest first, and a total',
     )
     .action((_flags: object, command: Command) => runCommand(command, du));
 }

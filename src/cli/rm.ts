@@ -21,7 +21,7 @@ export function addRmCommand(program: Command): void {
   addSharedOptions(program.command('rm'))
     .description('delete blobs that nothing needs; prints the digest of each that was there')
     .argument('<digest...>', digestHelp)
-    .option('-f, --force', 'also delete what files, uploads, named trees or pins need; absent blobs are no error')
+    .option('-f, --force', 'also delete what files, named trees or other data need; absent blobs are no error')
     .option('--dry-run', 'only say what would go, and what would not')
     .action((texts: string[], flags: RmFlags, command: Command) =>
       runCommand(command, (context) => rm(context, texts, flags)),

@@ -10,7 +10,7 @@ import { blobsOf, digestHelp } from './command/digest-argument.js';
 export function addWhyCommand(program: Command): void {
   addSharedOptions(program.command('why'))
     .description(
-      'print for each blob what keeps it: a file, an upload, a named tree, a pin, or that it was stored by itself',
+      'print for each blob what keeps it: a file, a named tree, a git-lfs object or other data, or that it was stored by itself',
     )
     .argument('<digest...>', digestHelp)
     .action((texts: string[], _flags: object, command: Command) =>

@@ -81,7 +81,7 @@ export interface RetainingStoreParts {
   /** Knows the parts that clients hold; undefined where they cannot. */
   readonly holds?: Pick<PartHolds, 'isHeld'> | undefined;
   /** Why the metadata may lack roots, if it may. Then only forced deletions are done. */
-  readonly distrust?: (() => CairnError | undefined) | undefined;
+  readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
   /** Called with what needed parts until now. */
   readonly onLetGo?: ((need: Need) => void) | undefined;
 }
@@ -109,7 +109,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#needed = needed;
     this.#findReferenced = parts.findReferenced;
     const find: NeededBlobs['find'] = async (blobs) => {
-      const refusal = blobs.length > 0 ? distrust?.() : undefined;
+      const refusal = blobs.length > 0 ? await distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;
       return needed.find(blobs);
     };

@@ -21,6 +21,8 @@ import type { Closers } from './closers.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './compose-collector.js';
 import type { Copies } from './compose-copies.js';
 import { dataKinds } from './data-kinds.js';
+import type { HealthMonitor } from './health/health-monitor.js';
+import { metadataTrustCheck, unclassifiedCheck } from './health/retention-checks.js';
 import { type Cache, type CacheParts, evictedBucket, promising } from './open-cache.js';
 import type { SharedNumbers } from './share-with-worker.js';
 
@@ -33,6 +35,7 @@ export interface RetentionParts
   readonly copies: Copies | undefined;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
+  readonly monitor: Pick<HealthMonitor, 'add'>;
   /** Closes what is opened here. */
   readonly closers: Closers;
 }
@@ -74,12 +77,18 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       if (own instanceof BucketStore) own.refuseForgetful();
     },
   });
+  const distrust = async () => {
+    // Another node of a bucket may have been told to trust the metadata.
+    if (guard.refusal !== undefined) await guard.verify().catch(() => {});
+    return guard.refusal;
+  };
+  parts.monitor.add(metadataTrustCheck(distrust));
   const letGo = (need: Need) => collector.letGo(need);
   const holds = new PartHolds(numbers.holds, letGo);
   const retaining = new RetainingStore({
     ...{ store: promising(blobs, numbers), needed, findReferenced, holds, clock, kv, shared },
     onLetGo: letGo,
-    distrust: () => guard.refusal,
+    distrust,
   });
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => {
     if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
@@ -101,6 +110,7 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
+    parts.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
   const collector = composeCollector({ ...parts, store: blobs, retaining }, guard);
   closers.add(() => collector.close());

@@ -104,6 +104,9 @@ it('brings single names back to a server that has lost them', async () => {
   const output = join(work, 'film-again');
   await printed('file', 'get', 'film', '-o', output);
   expect(await digestOf(output)).toBe(await digestOf(film!));
+  expect(await printed('restore', place!, 'film@1')).toBe('file\tfilm\t2');
+  await printed('file', 'get', 'film', '-o', output);
+  expect(await digestOf(output)).not.toBe(await digestOf(film!));
   expect((await run('restore', place!, 'nobody')).code).toBe(exitCodes.notFound);
 });
 

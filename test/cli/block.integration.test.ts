@@ -47,6 +47,22 @@ it('writes blocks, and reads them as they are and were', async () => {
   });
 });
 
+it('lists files, and deletes one with all its versions', async () => {
+  const largest = '18446744073709551615';
+  for (const [ino, text] of [
+    ['20', 'a'],
+    ['20', 'bb'],
+    [largest, 'c'],
+  ] as const)
+    await printed(['write', ino], text);
+  expect(await printed(['ls'])).toMatch(new RegExp(`^20\t2\t\\S+\t2\t3\n${largest}\t1\t`, 'm'));
+  await printed(['rm', '20']);
+  expect(await printed(['ls'])).not.toMatch(/^20\t/m);
+  expect((await run(['rm', '20'])).code).toBe(exitCodes.notFound);
+  await printed(['write', '20'], 'new');
+  expect(await printed(['versions', '20'])).toMatch(/^1\t\S+\t1\t3\n$/);
+});
+
 it.each([
   { args: ['read', '8'], code: exitCodes.notFound, told: 'there is no file 8' },
   { args: ['write', 'x'], code: exitCodes.usage, told: '"x" is no number of a file' },

@@ -56,6 +56,17 @@ it('finds versions by number and by day', async () => {
   }
 });
 
+it.each([400, -400])('finds the other versions by day after a clock was off by %i days once', async (offset) => {
+  const { clock, kv } = await begin('2026-01-05T10:00:00Z');
+  for (const [index, days] of [0, offset, 2].entries()) {
+    const shifted = { ...systemClock, now: () => clock.now() + days * day };
+    const names = new Names({ store, retention: withoutDeletions(kv), kv, clock: shifted, random: systemRandom });
+    await names.set(added('docs', `${index}`));
+    expect((await names.find('docs@2026-01-05')).version).toBe(1);
+    if (index === 2) expect((await names.find('docs@2026-01-07')).version).toBe(3);
+  }
+});
+
 it('counts what is stored at midnight to the day that begins', async () => {
   const { names } = await begin('2026-01-05T00:00:00Z');
   await names.set(added('docs', 'a'));

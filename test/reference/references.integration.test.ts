@@ -21,6 +21,7 @@ let store: LocalStore;
 let referenced: ReferencedBlobs;
 let references: References;
 const retention = {
+  hold: () => () => {},
   storing: async <T>(look: () => Promise<void>, write: (writer: never) => Promise<T>) => {
     await look();
     return write(undefined as never);

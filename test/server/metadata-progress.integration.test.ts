@@ -33,6 +33,14 @@ it('deletes nothing on the word of a copy that was made just before the last wri
 
     server = await startCairnServer(['--data', data, '--gateway', 'http', '--max-size', '2MiB', '--keep', '1s']);
     expect((await run('gc')).stderr).toContain('--trust-metadata');
+    expect(await run('status')).toMatchObject({
+      code: exitCodes.unwell,
+      stdout: expect.stringContaining('back in time'),
+    });
+    // Such a backup must not displace those that have the newer names.
+    const backUp = () => run('backup', join(work, 'place'), '--keep-last', '1');
+    for (const { stderr } of [await backUp(), await backUp()]) expect(stderr).toContain('no backup is pruned');
+    expect((await run('backup', join(work, 'place'), '--list')).stdout.match(/^\d+/gm)).toEqual(['2', '1']);
     const [chunk] = (await run('ls')).stdout.split(/\s/);
     expect((await run('rm', chunk!)).stderr).toContain('--trust-metadata');
     // The cache fills up instead of evicting, and says why.

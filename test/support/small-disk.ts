@@ -26,6 +26,7 @@ export interface SmallDisk {
   fill(): Promise<void>;
   /** Ends that. */
   makeRoom(): void;
+  makeReadOnly(): void;
   remove(): Promise<void>;
 }
 
@@ -36,10 +37,11 @@ export async function makeSmallDisk(size: string): Promise<SmallDisk> {
   const ended = once(holder, 'exit');
   await Promise.race([once(holder.stdout!, 'data'), ended]);
   const directory = `/proc/${holder.pid}/root${point}`;
-  const resize = (to: string) => {
-    const remount = [`--mount=/proc/${holder.pid}/ns/mnt`, 'mount', '-o', `remount,size=${to}`, point];
+  const resize = (to: string) => change(`size=${to}`);
+  const change = (option: string) => {
+    const remount = [`--mount=/proc/${holder.pid}/ns/mnt`, 'mount', '-o', `remount,${option}`, point];
     const { status, stderr } = spawnSync('nsenter', remount, { encoding: 'utf8' });
-    if (status !== 0) throw new Error(`the small disk did not change its size: ${stderr}`);
+    if (status !== 0) throw new Error(`the small disk was not remounted: ${stderr}`);
   };
   return {
     directory,
@@ -48,6 +50,7 @@ export async function makeSmallDisk(size: string): Promise<SmallDisk> {
       resize(`${(blocks - bfree) * bsize + 2 ** 20}`);
     },
     makeRoom: () => resize(size),
+    makeReadOnly: () => change('ro'),
     async remove() {
       holder.stdin!.end();
       await ended;

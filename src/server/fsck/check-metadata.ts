@@ -121,8 +121,10 @@ async function checkTails({ data, report }: CheckParts, kv: LevelKv): Promise<vo
     const page = await kv.range(prefixRange(uploadKeys.sessions()), { after });
     for (const { value } of page.items) {
       const { name, tail } = decodeUploadRow(value);
-      if (tail === undefined || (await checksumOf(join(data, 'staging', tail.name), tail.size)) === tail.checksum)
-        continue;
+      if (tail === undefined) continue;
+      // A restored directory has no such file, and an operator may delete it.
+      const checksum = await checksumOf(join(data, 'staging', tail.name), tail.size);
+      if (checksum === undefined || checksum === tail.checksum) continue;
       report({
         where: `staging/${tail.name}`,
         what: `the end of the upload of ${JSON.stringify(name)} is damaged`,
@@ -136,7 +138,7 @@ async function checkTails({ data, report }: CheckParts, kv: LevelKv): Promise<vo
 
 async function checksumOf(path: string, size: number): Promise<number | undefined> {
   const file = await fs.open(path, 'read');
-  if (file === undefined) return size === 0 ? 0 : undefined;
+  if (file === undefined) return undefined;
   try {
     let checksum = 0;
     for (let at = 0; at < size; at += limits.readBytesMax) {

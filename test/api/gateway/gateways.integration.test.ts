@@ -48,6 +48,19 @@ describe('http', () => {
     expect(await statusOf('GET', '/cache/one/ac/k')).toBe(404);
   });
 
+  it('collects values that no key references, unless a client has stored the same bytes', async () => {
+    const values = ['replaced', 'stored by itself, too', 'shared', 'deleted'];
+    const client = connect(served.url);
+    for (const value of values) await ask('PUT', '/cache/collected/key', value);
+    await ask('DELETE', '/cache/collected/key');
+    await client.put(values[1]!);
+    await ask('PUT', '/cache/collected/other', values[2]);
+    for await (const _ of (await client.retention()).collect());
+    const stats = await client.stat(values.map((value) => digestBlob(Buffer.from(value)).hash));
+    expect(stats.map((stat) => stat !== undefined)).toEqual([false, true, true, false]);
+    client.close();
+  });
+
   it('takes blobs for what their names say alone', async () => {
     const path = `/cache/one/cas/${sha256('hello')}`;
     expect(await statusOf('PUT', path, 'hallo')).toBe(400);

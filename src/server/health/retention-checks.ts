@@ -1,0 +1,36 @@
+// Health checks of what suspends GC and eviction until an operator decides.
+
+import type { CairnError } from '../../base/errors.js';
+import type { UnclassifiedBlobs } from '../../reference/unclassified-blobs.js';
+import type { Evictor } from '../../retain/evictor.js';
+import type { HealthCheck } from './health-monitor.js';
+
+export function metadataTrustCheck(distrust: () => Promise<CairnError | undefined>): HealthCheck {
+  return {
+    part: 'gc',
+    async read() {
+      if ((await distrust()) === undefined) return [];
+      const message =
+        'the metadata has gone back in time or was replaced: newer names are missing, and nothing is collected or evicted';
+      const advice =
+        'put the right metadata back if it exists; then run `cairn gc --trust-metadata` against this node, which deletes what the metadata does not name';
+      return [{ code: 'metadata_distrusted', state: 'degraded', message, advice }];
+    },
+  };
+}
+
+export function unclassifiedCheck(
+  unclassified: Pick<UnclassifiedBlobs, 'bytes'>,
+  evictor: Pick<Evictor, 'isCrowded'>,
+): HealthCheck {
+  return {
+    part: 'cache',
+    read() {
+      if (unclassified.bytes === 0 || !evictor.isCrowded) return [];
+      const message = 'the cache is nearly full, and keeps blobs of Cairn 0.2.0 that may be git-lfs objects';
+      const advice =
+        'push the objects of every git-lfs repository again (git lfs push --all), and only then run `cairn gc --evict-unclassified`';
+      return [{ code: 'unclassified_blobs', state: 'degraded', message, advice }];
+    },
+  };
+}
