@@ -18,8 +18,7 @@ import { isSilence } from './node-stores.js';
 import { groupOf } from './placement.js';
 
 /** `deleted` by a user, or `collected` by garbage collection or eviction. */
-const kinds = ['deleted', 'collected'] as const;
-export type TombstoneKind = (typeof kinds)[number];
+export type TombstoneKind = 'deleted' | 'collected';
 
 export interface TombstonesParts {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
@@ -51,9 +50,9 @@ export class Tombstones {
     );
     for (const blob of distinct) {
       // On average a shard is pruned when it has grown by a quarter, which needs no counter that a restart would lose.
-      const countMax = this.#countMax(blob);
+      const countMax = this.#countMax(blob, kind);
       if (Buffer.from(random.bytes(4)).readUInt32BE() % (countMax / 4) !== 0) continue;
-      await this.#prune(hashHex(blob).slice(0, 2), countMax).catch((error: unknown) => {
+      await this.#prune(hashHex(blob).slice(0, 2), kind, countMax).catch((error: unknown) => {
         if (!isSilence(error)) throw error;
       });
     }
@@ -71,16 +70,16 @@ export class Tombstones {
     return new Set(blobs.filter((_, at) => pages[at]!.items.length > 0).map(hashKey));
   }
 
-  /** How many rows of each kind the blob's shard keeps: more while a node may still need them. */
-  #countMax(blob: BlobHash): number {
+  /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */
+  #countMax(blob: BlobHash, kind: TombstoneKind): number {
     const { map } = this.#parts;
     const group = groupOf(map.placement, blob);
     const { replicas, joining, leaving } = map.placement.groups[group]!;
     const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isBehind(nodeId, group));
-    return limits.tombstonesPerShardCount[isNeeded ? 'whileStale' : 'usually'];
+    return limits.tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];
   }
 
-  async #prune(shard: string, countMax: number): Promise<void> {
+  async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
     const { kv } = this.#parts;
     const rows: KeyValue[] = [];
     for (let more = true; more; ) {
@@ -89,7 +88,7 @@ export class Tombstones {
       more = page.more;
     }
     rows.sort((a, b) => b.revision - a.revision);
-    const oldest = kinds.flatMap((kind) => rows.filter(({ value }) => keyText(value) === kind).slice(countMax));
+    const oldest = rows.filter(({ value }) => keyText(value) === kind).slice(countMax);
     for (const batch of batchesOf(oldest)) {
       await kv.txn({
         // A blob may have been deleted once more.

@@ -39,7 +39,7 @@ it('keeps the newest of each kind, so that evictions do not push out explicit de
   expect((await tombstones.find(hashes(kept, kept))).size).toBe(0);
 });
 
-it('keeps more while a node is stale', async () => {
+it('keeps more explicit deletes while a node is stale', async () => {
   await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
   await cluster.readBehind();
   await cluster.tombstones.record(hashes(0, 4 * kept), 'deleted');

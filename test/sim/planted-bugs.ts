@@ -116,8 +116,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       { file: 'read-index.js', find: 'Math.min(match, state.log.commit)', replace: 'state.log.commit' },
       {
         file: 'follower.js',
-        find: 'state.log.commitTo(Math.max(state.log.commit, commit));',
-        replace: 'state.log.commitTo(Math.max(state.log.commit, Math.min(commit, state.log.lastIndex)));',
+        find: 'if (commit <= log.lastIndex) {',
+        replace: 'commit = Math.min(commit, log.lastIndex); if (true) {',
       },
     ],
   },

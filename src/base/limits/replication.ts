@@ -43,8 +43,8 @@ export const replicationLimits = {
   groupCheckMilliseconds: 7 * 24 * 3600 * 1000,
   groupCheckPauseMillisecondsMax: 3600 * 1000,
   /**
-   * Tombstones of each kind that each of the 256 shards keeps, and how many while a node is stale in the shard's partition. Multiples
-   * of 4.
+   * Tombstones of each kind that each of the 256 shards keeps, and how many of explicit deletes while a node is stale in the shard's
+   * partition. Multiples of 4.
    */
   tombstonesPerShardCount: { usually: 1024, whileStale: 16_384 },
   tombstonesReadAtOnceCountMax: 64,
