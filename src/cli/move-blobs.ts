@@ -3,7 +3,7 @@
 
 import { type BlobReader, type Copied, type CopyParts, copyBlobs } from '../backup/copy-blobs.js';
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { CairnClient } from '../client/cairn-client.js';
 import { RemoteStore } from '../client/remote-store.js';
@@ -45,7 +45,13 @@ export async function* keptBlobs(client: CairnClient, signal: AbortSignal): Asyn
 /** Gives the other server the keys of build tools and the SHA-256 aliases. */
 export async function moveNotes(from: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
   const [source, target] = await Promise.all([from.retention(), to.retention()]);
-  for await (const page of pagesOf(source.notes({ signal }))) await target.writeNotes(page, { signal });
+  for await (const page of pagesOf(source.notes({ signal }))) {
+    await target.writeNotes(page, { signal }).catch((cause: unknown) => {
+      if (errorCode(cause) !== 'unimplemented') throw cause;
+      const message = 'the other server cannot take git-lfs objects and keys of build tools: upgrade it';
+      throw new CairnError('unimplemented', message, { cause });
+    });
+  }
 }
 
 /** The blobs that are damaged on the first server, and that the other one lacks. */

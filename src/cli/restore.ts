@@ -7,7 +7,7 @@ import type { BackupPlace } from '../backup/backup-place.js';
 import type { Moment } from '../backup/moment.js';
 import type { RestoreTarget } from '../backup/restore-all.js';
 import { type BlobHash, type Digest, formatHash } from '../base/digest.js';
-import { CairnError } from '../base/errors.js';
+import { CairnError, errorCode } from '../base/errors.js';
 import type { Note } from '../base/note-store.js';
 import { atHelp, placeHelp, withPlace } from './backup.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
@@ -91,14 +91,24 @@ async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<
 }
 
 /** Parts stay until the names are there that need them. */
-async function intoServer<T>({ client, signal }: CommandContext, work: (to: RestoreTarget) => Promise<T>): Promise<T> {
+async function intoServer<T>(
+  { client, signal, fail }: CommandContext,
+  work: (to: RestoreTarget) => Promise<T>,
+): Promise<T> {
   const { RemoteStore } = await import('../client/remote-store.js');
   const retention = await client.retention();
-  const write = (notes: readonly Note[]) =>
-    retention.writeNotes(
-      notes.map(({ key, bytes }) => ({ key, value: bytes })),
-      { signal },
-    );
+  let takesNotes = true;
+  const write = async (notes: readonly Note[]) => {
+    const named = notes.map(({ key, bytes }) => ({ key, value: bytes }));
+    try {
+      if (takesNotes) await retention.writeNotes(named, { signal });
+    } catch (cause) {
+      if (errorCode(cause) !== 'unimplemented') throw cause;
+      takesNotes = false;
+      const message = 'git-lfs objects and keys of build tools are left out: upgrade the server, and restore again';
+      fail(new CairnError('unimplemented', message, { cause }));
+    }
+  };
   const release = await retention.holdParts({ signal });
   try {
     const store = new RemoteStore({ client, durability: 'disk' });

@@ -1,7 +1,7 @@
 // Which blobs are parts is told by the log, and so by all that is derived from it.
 
 import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../src/base/digest.js';
@@ -78,3 +78,24 @@ it('is closed to programs that do not know parts from the first of them on', () 
     expect(await bits()).toBe('incompatible 00000001');
     await store.close();
   }));
+
+it.each([small, large])('keeps a damaged standalone blob of %i bytes standalone when a part replaces it', (size) =>
+  withDirectory(async (directory) => {
+    const bytes = random.bytes(size);
+    let store = await openStoreIn(directory);
+    const { digest } = await store.write(bytes);
+    await store.close();
+    for (const entry of await readdir(directory, { recursive: true, withFileTypes: true })) {
+      if (!entry.isFile()) continue;
+      const path = join(entry.parentPath, entry.name);
+      const content = await readFile(path);
+      const at = content.indexOf(bytes.subarray(0, 100));
+      if (at >= 0) await writeFile(path, content.fill(0, at, at + 100));
+    }
+    store = await openStoreIn(directory);
+    expect(await store.verify(digest.hash, () => {})).toBe('damaged');
+    await store.writeMany([{ digest, bytes }], { part: true });
+    await expectParts(store, [], [digest.hash]);
+    await store.close();
+  }),
+);

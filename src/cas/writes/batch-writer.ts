@@ -106,7 +106,8 @@ export class BatchWriter implements AppendWitness {
     const { log, catalog, commits, reserve, quota, part } = this.#parts;
     quota?.want(digest.hash);
     const existed = digest.size === 0 || (part ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
-    if (!existed && !commits.tryBegin(digest.hash)) {
+    // A part that replaces a damaged blob may have to stay a standalone blob, which a single write decides.
+    if (!existed && ((part && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);
       return;
     }

@@ -48,7 +48,7 @@ export class BlobCommits {
       const existed = await this.queue.run(
         digest.hash,
         () => (part ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
-        () => this.#commitNew(spooled, part),
+        () => this.#commitNew(spooled, part && this.#staysPart(digest.hash)),
       );
       if (existed) await dropSpooled(files.temporary, spooled);
       return this.result(digest, existed);
@@ -65,6 +65,12 @@ export class BlobCommits {
 
   result(digest: Digest, existed: boolean): WriteResult {
     return { digest, existed, durability: this.#parts.durability };
+  }
+
+  /** A part that replaces a damaged standalone blob repairs that blob, so GC must not delete it later. */
+  #staysPart(hash: BlobHash): true | undefined {
+    const replaced = this.#parts.catalog.find(hash);
+    return replaced === undefined || replaced.part === true || undefined;
   }
 
   async #commitNew(spooled: Spooled, part: true | undefined): Promise<void> {
