@@ -1,0 +1,217 @@
+// Two servers on a real object store, with their metadata in etcd, and what operators do to them.
+
+import { cp, rename, rm } from 'node:fs/promises';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { expect } from 'vitest';
+import { etcdMembers } from '../../src/cli/engine-processes.js';
+import type { LocalProcess } from '../../src/cli/local-process.js';
+import type { ObjectStore } from '../../src/objects/object-store.js';
+import { freePorts } from '../support/free-ports.js';
+import type { Seaweed } from '../support/seaweedfs.js';
+import { makeSmallDisk } from '../support/small-disk.js';
+import {
+  type Actions,
+  backUp,
+  commonActions,
+  doorNamed,
+  meanwhile,
+  rollingRestart,
+  writeLarge,
+} from './common-actions.js';
+import { blake3Of } from './doors.js';
+import type { Operator, Setup } from './operator.js';
+import { ServerProcess } from './server-process.js';
+import { diskSize } from './single-node.js';
+
+export interface Bucket extends Setup {
+  readonly objects: ObjectStore;
+  readonly etcd: Etcd;
+  /** Starts another etcd, with the data that the directory has. */
+  startEtcd(directory: string): Promise<Etcd>;
+  /** The object store denies every PUT, as after a change of the key's permissions. */
+  refusesWrites: boolean;
+}
+
+interface Etcd extends LocalProcess {
+  readonly directory: string;
+}
+
+export async function bucket(
+  etcdProgram: string,
+  seaweed: Seaweed,
+  directory: string,
+  folder: string,
+): Promise<Bucket> {
+  const proxy = createServer((incoming, response) => {
+    if (setup.refusesWrites && incoming.method === 'PUT') {
+      incoming.resume().on('end', () => response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>'));
+      return;
+    }
+    const { method, headers } = incoming;
+    const outgoing = request(seaweed.url + incoming.url, { method, headers }, (answer) => {
+      answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
+    });
+    incoming.pipe(outgoing.on('error', () => response.destroy()));
+    response.on('close', () => response.writableFinished || outgoing.destroy());
+  });
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  const endpoint = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
+
+  const etcds: Etcd[] = [];
+  const startEtcd = async (at: string) => {
+    etcds.push({ ...etcdMembers(etcdProgram, at, await freePorts(2))[0]!, directory: at });
+    await etcds.at(-1)!.start();
+    return etcds.at(-1)!;
+  };
+  const servers: ServerProcess[] = [];
+  for (const name of ['n1', 'n2']) {
+    servers.push(await ServerProcess.create(name, await makeSmallDisk(diskSize)));
+    servers.at(-1)!.env = { ...seaweed.variables, AWS_ENDPOINT_URL: endpoint, AWS_EC2_METADATA_DISABLED: 'true' };
+  }
+  const setup: Bucket = {
+    servers,
+    startEtcd,
+    refusesWrites: false,
+    objects: await seaweed.open(folder),
+    etcd: await startEtcd(join(directory, 'etcd')),
+    flagsOf: () => ['--store', `s3://cairn/${folder}`, '--meta', 'etcd', '--etcd', setup.etcd.url],
+    async close() {
+      proxy.closeAllConnections();
+      proxy.close();
+      await Promise.all([
+        setup.objects.close(),
+        ...etcds.map((etcd) => etcd.kill()),
+        ...servers.map(({ disk }) => disk.remove()),
+      ]);
+    },
+  };
+  return setup;
+}
+
+async function snapshotOfEtcd(operator: Operator<Bucket>): Promise<string> {
+  const { etcd } = operator.setup;
+  const snapshot = operator.newPath('etcd');
+  etcd.freeze();
+  await cp(etcd.directory, snapshot, { recursive: true }).finally(() => etcd.thaw());
+  return snapshot;
+}
+
+/** Runs the `cairn rebuild` that status advises, with the flags of a server. */
+async function rebuild(operator: Operator<Bucket>, codes: readonly string[]): Promise<void> {
+  const [server] = operator.setup.servers;
+  const command = await operator.advice(codes, /^rebuild/);
+  const flags = [...operator.setup.flagsOf(server!), '--data', operator.newPath('rebuild')];
+  await operator.run([...command, ...flags], { env: server!.env, ownProcess: true });
+}
+
+/** After a rebuild nothing is collected until the operator has checked the names. */
+async function trustMetadata(operator: Operator): Promise<void> {
+  await operator.verify();
+  if ((await operator.attempt(['gc'])).code !== 0) await operator.follow(['gc_suspended'], /trust-metadata/);
+}
+
+export const bucketActions: Actions<Bucket> = {
+  ...commonActions,
+  'restart one after the other with empty directories': (operator) =>
+    rollingRestart(operator, (server) => server.wipe()),
+
+  async 'put back an old copy of one directory'(operator) {
+    const server = operator.random.pick(operator.setup.servers);
+    const snapshot = operator.newPath('snapshot');
+    await server.snapshot(snapshot);
+    await operator.traffic({ deletes: 5 });
+    await operator.stop([server]);
+    await operator.expectUnwell(`${server.name} is down`);
+    await server.putBack(snapshot);
+    await operator.start(server);
+    await operator.untilWell();
+  },
+
+  async 'take away the right to write'(operator) {
+    operator.setup.refusesWrites = true;
+    expect(await operator.write(doorNamed('blob'), operator.random.bytes(100))).toBeUndefined();
+    await operator.expectUnwell('the bucket refuses writes');
+    await meanwhile(operator);
+    operator.setup.refusesWrites = false;
+    await operator.untilWell();
+  },
+
+  async 'stop etcd'(operator) {
+    await operator.setup.etcd.kill();
+    await operator.until('status notices', async () =>
+      (await operator.problems()).some(({ code }) => code === 'etcd_unreachable'),
+    );
+    await operator.setup.etcd.start();
+    await operator.untilWell();
+  },
+
+  async 'lose an object, and restore its blob from a backup'(operator) {
+    const { objects, servers } = operator.setup;
+    const { bytes } = await writeLarge(operator, 1_500_000);
+    await backUp(operator);
+    const lost: string[] = [];
+    for await (const { name } of objects.list('large/')) if (name.includes(blake3Of(bytes))) lost.push(name);
+    expect(lost).not.toEqual([]);
+    await objects.delete(lost);
+    await operator.stop(servers, 'SIGTERM');
+    for (const server of servers) await server.wipe();
+    await operator.start(...servers);
+    await operator.verify({ hidesData: true });
+    await operator.attempt(['backup', operator.repository, '--keep-last', '1']);
+    await operator.expectUnwell('an object is lost');
+    await operator.run(['restore', operator.repository, blake3Of(bytes)]);
+    if ((await operator.problems()).some(({ code }) => code === 'missing_objects')) {
+      await rebuild(operator, ['missing_objects']);
+      await trustMetadata(operator);
+    }
+    await operator.untilWell();
+  },
+
+  async 'restore an old snapshot of etcd, and rebuild'(operator) {
+    const { etcd, servers } = operator.setup;
+    const snapshot = await snapshotOfEtcd(operator);
+    const before = new Set(operator.ledger.items.map(({ handle }) => handle));
+    await operator.stop(servers, 'SIGTERM');
+    await operator.start(...servers);
+    await operator.write(doorNamed('blob'), operator.random.bytes(3000));
+    await operator.traffic({ deletes: 0 });
+    await operator.stop(servers);
+    await etcd.kill();
+    await rm(etcd.directory, { recursive: true });
+    await rename(snapshot, etcd.directory);
+    await etcd.start();
+    // Names that are newer than the snapshot are lost with it, and a rebuild may find blobs that were deleted.
+    for (const item of operator.ledger.items) {
+      const isNamed = !item.door.isEvictable;
+      if (isNamed && !before.has(item.handle)) operator.ledger.forget(item);
+      else if (!isNamed && item.state === 'deleted') item.state = 'either';
+    }
+    await operator.start(...servers);
+    await operator.expectUnwell('the metadata is older than the bucket');
+    await operator.attempt(['gc']);
+    await rebuild(operator, ['metadata_superseded', 'forgotten_objects']);
+    await operator.until('the servers take writes again', async () =>
+      (await operator.problems()).every(({ code }) => code === 'gc_suspended'),
+    );
+    await trustMetadata(operator);
+    await operator.untilWell();
+  },
+
+  async 'run a drill with a copy of etcd on the same bucket'(operator) {
+    const [first] = operator.setup.servers;
+    const copy = await operator.setup.startEtcd(await snapshotOfEtcd(operator));
+    await operator.traffic();
+    const drill = await operator.sideServer('drill');
+    drill.env = first!.env;
+    await drill.start([...operator.setup.flagsOf(drill).slice(0, -1), copy.url]);
+    await operator.attempt(['gc', '--trust-metadata'], { server: drill.url });
+    await operator.until('the drill knows that it is a copy', async () =>
+      (await operator.problems(drill)).some(({ part }) => part === 'bucket'),
+    );
+    await drill.stop('SIGKILL');
+    await copy.kill();
+    await operator.untilWell();
+  },
+};

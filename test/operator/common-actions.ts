@@ -1,0 +1,192 @@
+// What operators do to any deployment. An action begins and ends with a deployment that is well, and has at most as many failures at
+// a time as docs/FAILURES.md says are survived.
+
+import { writeFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
+import { type Door, doors } from './doors.js';
+import type { Item, Ledger } from './ledger.js';
+import type { Operator, Setup } from './operator.js';
+import type { ServerProcess } from './server-process.js';
+
+export type Actions<S extends Setup> = Readonly<Record<string, (operator: Operator<S>) => Promise<void>>>;
+
+export const day = 86_400_000;
+
+export function doorNamed(name: string): Door {
+  return doors.find((door) => door.name === name)!;
+}
+
+/** A blob above 64 KiB, which has a file of its own, through a door that stores it whole. */
+export async function writeLarge(operator: Operator, sizeBytes = 200_000): Promise<Item> {
+  const { random } = operator;
+  const door = doorNamed(random.pick(['blob', 'pin', 'git-lfs object', 'cache key']));
+  return (await operator.write(door, random.bytes(sizeBytes)))!;
+}
+
+/** The environment of a process whose clock is wrong. */
+export async function shiftedClock(operator: Operator, milliseconds: number): Promise<Record<string, string>> {
+  const file = `${operator.newPath('clock')}.cjs`;
+  await writeFile(file, `const now = Date.now;\nDate.now = () => now() + ${milliseconds};\n`);
+  return { NODE_OPTIONS: `--require ${file}` };
+}
+
+/** Routine work during a failure. Each of these may fail then, but must destroy nothing. */
+export async function meanwhile(operator: Operator): Promise<void> {
+  await operator.traffic();
+  const chores = [['gc'], ['scrub', '--now'], ['backup', operator.repository, '--keep-last', '2']];
+  await operator.attempt(operator.random.pick(chores));
+  await operator.verify();
+}
+
+export async function backUp(operator: Operator): Promise<Ledger> {
+  await operator.run(['backup', operator.repository, '--keep-last', String(operator.random.between(1, 2))]);
+  return operator.ledger.copy();
+}
+
+/** Fills all servers' disks or one, until writes are refused. */
+export async function fillDisk(operator: Operator, server: ServerProcess): Promise<void> {
+  operator.note(`fill the disk of ${server.name}`);
+  await server.disk.fill();
+  await operator.until('the disk is full', async () => {
+    await fetch(`${server.url}/blobs`, { method: 'POST', body: operator.random.bytes(500_000) }).catch(() => {});
+    return (await operator.problems()).some(({ code }) => code === 'no_space');
+  });
+  await operator.expectUnwell('a disk is full');
+  await meanwhile(operator);
+  server.disk.makeRoom();
+  await operator.untilWell();
+}
+
+async function restartAll(operator: Operator, change: () => unknown, signal?: 'SIGTERM'): Promise<void> {
+  await operator.stop(operator.setup.servers, signal);
+  await change();
+  await operator.start(...operator.setup.servers);
+  await operator.untilWell();
+}
+
+/** Checks a server beside the deployment, which should have what the ledger says. */
+async function verifyCopy(operator: Operator, copy: ServerProcess, ledger: Ledger): Promise<void> {
+  await operator.run(['gc'], { server: copy.url });
+  await ledger.verify(() => copy.url);
+  expect(await operator.problems(copy)).toEqual([]);
+  await copy.stop('SIGKILL');
+  await copy.wipe();
+}
+
+export const commonActions: Actions<Setup> = {
+  async 'kill all servers during writes'(operator) {
+    const writing = operator.write(
+      operator.random.pick(doors.filter(({ name }) => ['file', 'blob', 'stream'].includes(name))),
+    );
+    await sleep(operator.random.below(20));
+    await operator.stop(operator.setup.servers, 'SIGKILL');
+    await writing;
+    await operator.start(...operator.setup.servers);
+    await operator.untilWell();
+  },
+
+  async 'run as a cache for a while'(operator) {
+    const { random } = operator;
+    await operator.write(doorNamed('git-lfs object'), random.bytes(400_000));
+    const { bytes } = JSON.parse(await operator.run(['status', '--json'])) as { bytes: number };
+    const sizeBytes = Math.max(24 * 2 ** 20, 2 * bytes);
+    operator.ledger.allowEviction();
+    await restartAll(
+      operator,
+      () => {
+        operator.isCache = true;
+        operator.flags = ['--max-size', String(sizeBytes), '--keep', '1s'];
+        operator.gateways = random.pick([['http'], ['http', 'lfs']]);
+      },
+      'SIGTERM',
+    );
+    const keys: string[] = [];
+    await operator.until('the cache has taken more than its size', async () => {
+      for (let i = 0; i < 4; i++) {
+        const key = `/cache/flood/${operator.journal.length}-${keys.length}`;
+        const response = await fetch(random.pick(operator.serving).url + key, {
+          method: 'PUT',
+          body: random.bytes(2 ** 20),
+        });
+        if (response.ok) keys.push(key);
+      }
+      return keys.length * 2 ** 20 > 1.2 * sizeBytes;
+    });
+    await meanwhile(operator);
+    for (const key of keys) await fetch(operator.serving[0]!.url + key, { method: 'DELETE' });
+    await restartAll(operator, () => {
+      operator.isCache = false;
+      operator.flags = [];
+      operator.gateways = ['http', 'lfs'];
+    });
+  },
+
+  async 'collect garbage'(operator) {
+    await operator.traffic({ writes: 2, deletes: 6 });
+    await operator.run(['gc']);
+  },
+
+  async 'back up, prune, and restore elsewhere'(operator) {
+    await backUp(operator);
+    await operator.traffic();
+    const ledger = await backUp(operator);
+    await operator.traffic();
+    const copy = await operator.sideServer('restored');
+    const restore = ['restore', operator.repository];
+    const isStopped = operator.random.chance(0.5);
+    if (isStopped) await operator.run([...restore, '--data', copy.data]);
+    await copy.start(['--gateway', 'all']);
+    if (!isStopped) await operator.run(restore, { server: copy.url });
+    await verifyCopy(operator, copy, ledger);
+  },
+
+  async 'back up once with a wrong clock'(operator) {
+    const repository = operator.newPath('daily');
+    for (const days of [400, 1, 2]) {
+      const env = await shiftedClock(operator, days * day);
+      await operator.run(['backup', repository, '--keep-daily', '7'], { env, ownProcess: true });
+      await operator.traffic({ writes: 1, deletes: 0 });
+    }
+    expect(await operator.run(['backup', repository, '--list'])).toMatch(/^3\t.*\n2\t/m);
+  },
+
+  async 'move to another server, and stay after all'(operator) {
+    const copy = await operator.sideServer('moved');
+    await copy.start(['--gateway', 'all']);
+    await operator.run(['move', copy.url]);
+    await verifyCopy(operator, copy, operator.ledger);
+    await operator.expectUnwell('the move has put the servers into maintenance');
+    for (const _ of operator.setup.servers) await operator.follow(['maintenance'], /off$/);
+    await operator.untilWell();
+  },
+
+  async 'change all addresses'(operator) {
+    await restartAll(operator, () => Promise.all(operator.setup.servers.map((server) => server.changeAddresses())));
+  },
+};
+
+/** For servers with disks of their own: on a bucket there are no workers. */
+export async function toggleWorkers(operator: Operator): Promise<void> {
+  operator.flags = operator.flags.length > 0 ? [] : ['--workers', '1', '--chunking', 'fixed:64KiB'];
+  await rollingRestart(operator);
+}
+
+/** Restarts one server after the other, as the upgrade guide says, with traffic in between. */
+export async function rollingRestart(
+  operator: Operator,
+  change: (server: ServerProcess) => unknown = () => {},
+): Promise<void> {
+  const { servers } = operator.setup;
+  for (const server of servers) {
+    const current = servers.find(({ program }) => program === undefined);
+    if (servers.length > 1 && current !== undefined) {
+      await operator.run(['cluster', 'ok-to-stop', server.name, '--wait', '2m'], { server: current.url });
+    }
+    await operator.stop([server], 'SIGTERM');
+    if (servers.length > 1) await operator.traffic({ writes: 2, deletes: 1 });
+    await change(server);
+    await operator.start(server);
+  }
+  await operator.untilWell();
+}

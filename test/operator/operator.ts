@@ -1,0 +1,272 @@
+// The operator of one deployment, and its clients. It uses only commands and public routes, and checks after every step that
+//   1. everything that was acknowledged and not deleted reads back whole;
+//   2. what was deleted stays deleted;
+//   3. status does not say that all is well while writes keep failing or replicas are missing;
+//   4. the commands that status prints bring the deployment back (`follow`, then `untilWell`).
+
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Condition } from '../../src/base/health.js';
+import { type Finished, type RunOptions, runCairn } from '../support/cairn-process.js';
+import type { SeededRandom } from '../support/random.js';
+import { blake3Of, type Door, doors } from './doors.js';
+import { type Item, Ledger, type Tolerance } from './ledger.js';
+import { ServerProcess } from './server-process.js';
+
+/** What differs between one node, a Raft cluster and a bucket. */
+export interface Setup {
+  readonly servers: readonly ServerProcess[];
+  /** The flags with which a server finds its metadata and its blobs. */
+  flagsOf(server: ServerProcess): string[];
+  /** How many nodes must have each blob while status says that all is well; undefined where nodes hold no replicas. */
+  readonly replicas?: number;
+  close(): Promise<void>;
+}
+
+const waitMillisecondsMax = 150_000;
+const attemptsCountMax = 10;
+const itemsCountMax = 48;
+
+export class Operator<S extends Setup = Setup> {
+  readonly setup: S;
+  readonly random: SeededRandom;
+  ledger = new Ledger();
+  /** More flags of all servers. Later ones win. */
+  flags: readonly string[] = [];
+  gateways: readonly string[] = ['http', 'lfs'];
+  isCache = false;
+  /** The steps so far, for the report of a failure. */
+  readonly journal: string[] = [];
+  readonly repository: string;
+  readonly #directory: string;
+  readonly #contents: Uint8Array[] = [];
+  readonly #sideServers: ServerProcess[] = [];
+  #lastName = 0;
+
+  constructor(setup: S, random: SeededRandom, directory: string) {
+    this.setup = setup;
+    this.random = random;
+    this.#directory = directory;
+    this.repository = join(directory, 'repository');
+  }
+
+  get serving(): ServerProcess[] {
+    return this.setup.servers.filter(({ isServing }) => isServing);
+  }
+
+  /** Some server still runs an earlier release, which has no health report and fewer ways to delete. */
+  get isMixed(): boolean {
+    return this.setup.servers.some(({ program }) => program !== undefined);
+  }
+
+  note(step: string): void {
+    this.journal.push(`${new Date().toISOString().slice(11, 23)} ${step}`);
+  }
+
+  /** A new path for a copy or a directory. */
+  newPath(purpose: string): string {
+    return join(this.#directory, `${purpose}-${++this.#lastName}`);
+  }
+
+  /** A server beside the deployment, which is stopped at the end of the test at the latest. */
+  async sideServer(name: string, data = this.newPath(name)): Promise<ServerProcess> {
+    const server = await ServerProcess.create(name, this.setup.servers[0]!.disk, data);
+    this.#sideServers.push(server);
+    return server;
+  }
+
+  allFlagsOf(server: ServerProcess): string[] {
+    return [...this.setup.flagsOf(server), '--gateway', this.gateways.join(), ...this.flags];
+  }
+
+  async start(...servers: readonly ServerProcess[]): Promise<void> {
+    this.note(`start ${servers.map(({ name }) => name)}`);
+    await Promise.all(servers.map((server) => server.start(this.allFlagsOf(server))));
+  }
+
+  /** Without a signal, each server is killed or stopped at random. */
+  async stop(servers: readonly ServerProcess[], signal?: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    const signals = servers.map(() => signal ?? this.random.pick(['SIGTERM', 'SIGKILL'] as const));
+    this.note(`stop ${servers.map(({ name }, at) => `${name} with ${signals[at]}`)}`);
+    await Promise.all(servers.map((server, at) => server.stop(signals[at])));
+  }
+
+  /** Runs a command, by default against the first server that runs. */
+  async attempt(args: readonly string[], options: RunOptions = {}): Promise<Finished> {
+    const ended = await runCairn(args, { server: this.serving[0]?.url, ...options });
+    this.note(`cairn ${args.join(' ').slice(0, 200)}: ${ended.code} ${ended.stderr.slice(0, 300).trim()}`);
+    return ended;
+  }
+
+  /** The same for a command that must succeed. It is repeated, since a cluster may be electing a leader. */
+  async run(args: readonly string[], options?: RunOptions): Promise<string> {
+    let last: Finished | undefined;
+    await this.until(`cairn ${args.join(' ')} succeeds`, async () => {
+      if (last !== undefined) await sleep(2000);
+      last = await this.attempt(args, options);
+      return last.code === 0;
+    });
+    return last!.stdout;
+  }
+
+  async until(what: string, holds: () => Promise<boolean>): Promise<void> {
+    const deadline = performance.now() + waitMillisecondsMax;
+    while (!(await holds())) {
+      if (performance.now() > deadline) {
+        throw new Error(`waited in vain until ${what}; status: ${JSON.stringify(await this.problems(), undefined, 1)}`);
+      }
+      await sleep(250);
+    }
+  }
+
+  /** What `cairn status` reports. */
+  async problems(server = this.serving[0]): Promise<(Pick<Condition, 'code' | 'advice'> & Partial<Condition>)[]> {
+    const { code, stdout, stderr } = await runCairn(['status', '--json'], { server: server?.url });
+    if (stdout === '') return [{ code: 'no status', advice: stderr }];
+    const { problems } = JSON.parse(stdout) as { problems: Condition[] };
+    if ((code === 0) !== (problems.length === 0)) throw new Error(`status exits with ${code} for ${stdout}`);
+    return problems;
+  }
+
+  /** Fails unless every server reports some problem now. */
+  async expectUnwell(because: string): Promise<void> {
+    for (const server of this.serving) {
+      if ((await this.problems(server)).length === 0)
+        throw new Error(`${server.name} says that all is well, but ${because}`);
+    }
+  }
+
+  /** Waits until status reports one of the conditions, and returns the arguments of the advised command that matches. */
+  async advice(codes: readonly string[], command: RegExp): Promise<string[]> {
+    let advice: string | undefined;
+    await this.until(`status reports ${codes.join(' or ')}`, async () => {
+      advice = (await this.problems()).find(({ code }) => codes.includes(code))?.advice;
+      return advice !== undefined;
+    });
+    const commands = [...advice!.matchAll(/`cairn ([^`]+)`/g)].map(([, args]) => args!);
+    const found = commands.find((args) => command.test(args));
+    if (found === undefined) throw new Error(`status advises no command like ${command}: ${advice}`);
+    return found.split(' ');
+  }
+
+  /** Runs that command. */
+  async follow(codes: readonly string[], command: RegExp): Promise<void> {
+    await this.run(await this.advice(codes, command));
+  }
+
+  /** Ends a disturbance: all servers must come to report no problem, and must then be right about it. */
+  async untilWell(): Promise<void> {
+    await this.until('all is well', async () => {
+      for (const server of this.serving) if ((await this.problems(server)).length > 0) return false;
+      return true;
+    });
+    this.note('all is well');
+    await this.#expectReplicas();
+    await this.verify();
+  }
+
+  verify(tolerance: Tolerance = {}): Promise<void> {
+    const { serving, random, gateways } = this;
+    return this.ledger.verify(() => random.pick(serving).url, { gateways, ...tolerance });
+  }
+
+  /** Writes through random doors, and deletes as much as keeps the ledger small. */
+  async traffic({ writes = 5, deletes = 2 } = {}): Promise<void> {
+    const { random } = this;
+    const open = doors.filter((door) => this.#isOpen(door));
+    for (let i = 0; i < writes; i++) await this.write(random.pick(open));
+    const surplus = deletes > 0 ? Math.max(0, this.ledger.items.length - itemsCountMax) : 0;
+    for (let i = 0; i < deletes + surplus; i++) {
+      const live = this.ledger.items.filter(
+        ({ door, state }) => state !== 'deleted' && door.remove && this.#isOpen(door),
+      );
+      if (live.length > 0) await this.#remove(random.pick(live));
+    }
+    // Items that cannot be deleted, or are deleted, would otherwise fill the ledger.
+    const settled = this.ledger.items.filter(({ state, door }) => state !== 'present' || door.remove === undefined);
+    for (const item of settled.slice(0, Math.max(0, settled.length - itemsCountMax / 2))) this.ledger.forget(item);
+  }
+
+  /** Returns undefined if the write failed. */
+  async write(door: Door, bytes = this.#content()): Promise<Item | undefined> {
+    const scratch = join(this.#directory, 'local');
+    this.ledger.willStore(bytes);
+    const handle = await this.#change(`write a ${door.name} of ${blake3Of(bytes).slice(0, 8)}`, (server) =>
+      door.write(server, { name: String(++this.#lastName), bytes }, scratch),
+    );
+    if (handle === undefined) return undefined;
+    const item: Item = { door, handle, bytes, state: this.isCache && door.isEvictable ? 'either' : 'present' };
+    this.ledger.record(item);
+    return item;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.setup.servers, ...this.#sideServers].map((server) => server.stop('SIGKILL')));
+    await this.setup.close();
+  }
+
+  #isOpen({ gateway }: Door): boolean {
+    return gateway === undefined || this.gateways.includes(gateway);
+  }
+
+  /** Half of the time bytes that were stored before, perhaps through another door, and perhaps deleted since. */
+  #content(): Uint8Array {
+    const { random } = this;
+    if (this.#contents.length > 0 && random.chance(0.5)) return random.pick(this.#contents.slice(-12));
+    const sizeMax = random.pick([100, 5000, 5000, 300_000, 300_000, 1_300_000]);
+    this.#contents.push(random.bytes(random.between(sizeMax / 2, sizeMax)));
+    return this.#contents.at(-1)!;
+  }
+
+  async #remove(item: Item): Promise<void> {
+    const { door, handle, bytes, state } = item;
+    if (this.isMixed && ['numbered file', 'git-lfs object'].includes(door.name)) return;
+    const outcome = await this.#change(`remove the ${door.name} ${handle}`, (server) => door.remove!(server, handle));
+    if (outcome === 'refused') return;
+    if (door.isByContent) this.ledger.blobDeleted(bytes);
+    // Without a definite write, "not found" does not show that the write will never arrive.
+    item.state = outcome === 'deleted' && state === 'present' ? 'deleted' : 'either';
+  }
+
+  /** Sends a request to a random server. Returns undefined if it fails, which that server's status must not keep denying. */
+  async #change<T>(what: string, request: (server: string) => Promise<T>): Promise<T | undefined> {
+    const server = this.random.pick(this.serving);
+    for (let attempts = 1; ; attempts++) {
+      try {
+        const result = await request(server.url);
+        this.note(`${what} through ${server.name}: ${result}`);
+        return result;
+      } catch (cause) {
+        this.note(`${what} through ${server.name} failed: ${(cause as Error).message.trim()}`);
+        if (!server.isServing || (await this.problems(server)).length > 0) return undefined;
+        if (attempts === attemptsCountMax) {
+          throw new Error(`${server.name} keeps failing to ${what}, and says that all is well`, { cause });
+        }
+        await sleep(1000);
+      }
+    }
+  }
+
+  async #expectReplicas(): Promise<void> {
+    const { replicas } = this.setup;
+    const blobs = this.ledger.items.filter(({ door, state }) => door.name.startsWith('blob') && state === 'present');
+    if (replicas === undefined || blobs.length === 0) return;
+    const digests = blobs.map(({ bytes }) => blake3Of(bytes));
+    let deniedCount = 0;
+    // The last replica of a write may still be on its way.
+    await this.until('every blob has its replicas', async () => {
+      const lines = (await runCairn(['cluster', 'locate', ...digests], { server: this.serving[0]!.url })).stdout.split(
+        '\n',
+      );
+      const count = (digest: string) =>
+        lines.filter((line) => line.includes(digest) && line.endsWith('present')).length;
+      const lacking = digests.filter((digest) => count(digest) < replicas);
+      if (lacking.length > 0 && (await this.problems()).length === 0 && ++deniedCount === 20) {
+        throw new Error(
+          `status says that all is well, but replicas are missing:\n${lines.filter((line) => line.includes(lacking[0]!)).join('\n')}`,
+        );
+      }
+      return lacking.length === 0;
+    });
+  }
+}

@@ -1,0 +1,103 @@
+// One `cairn serve` process, with the settings that an operator may change between two starts.
+
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { cp, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { spawnCairn } from '../support/cairn-process.js';
+import { freePorts } from '../support/free-ports.js';
+import type { SmallDisk } from '../support/small-disk.js';
+
+export class ServerProcess {
+  readonly name: string;
+  readonly disk: SmallDisk;
+  readonly data: string;
+  port = 0;
+  peerPort = 0;
+  /** The command of an earlier release; undefined for this one. */
+  program: string | undefined;
+  env: Readonly<Record<string, string>> = {};
+  /** The log of all its starts. */
+  log = '';
+  #child: ChildProcess | undefined;
+  #isServing = false;
+
+  private constructor(name: string, disk: SmallDisk, data: string) {
+    this.name = name;
+    this.disk = disk;
+    this.data = data;
+  }
+
+  static async create(name: string, disk: SmallDisk, data = join(disk.directory, 'data')): Promise<ServerProcess> {
+    const server = new ServerProcess(name, disk, data);
+    await server.changeAddresses();
+    return server;
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${this.port}`;
+  }
+
+  get peerAddress(): string {
+    return `127.0.0.1:${this.peerPort}`;
+  }
+
+  get isServing(): boolean {
+    return this.#isServing;
+  }
+
+  async changeAddresses(): Promise<void> {
+    [this.port, this.peerPort] = (await freePorts(2)) as [number, number];
+  }
+
+  /** Resolves when the server serves. Rejects if it ends before that, or does not start within three minutes. */
+  async start(flags: readonly string[]): Promise<void> {
+    const own = ['--node-id', this.name, '--data', this.data, '--listen', `127.0.0.1:${this.port}`, '--workers', '0'];
+    const child = spawnCairn(['serve', ...own, ...flags], { program: this.program, env: this.env });
+    this.#child = child;
+    const logged = this.log.length;
+    child.stderr.on('data', (text) => {
+      this.log += text;
+    });
+    const timer = setTimeout(() => child.kill('SIGKILL'), 180_000);
+    await new Promise<void>((resolve, reject) => {
+      child.stdout.once('data', () => resolve());
+      child.once('close', (code, signal) => {
+        if (this.#child === child) this.#isServing = false;
+        reject(new Error(`${this.name} ended with ${code ?? signal}: ${this.log.slice(logged).slice(-1000)}`));
+      });
+    }).finally(() => clearTimeout(timer));
+    this.#isServing = true;
+  }
+
+  async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    const child = this.#child;
+    this.#isServing = false;
+    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    const ended = once(child, 'close');
+    child.kill(signal);
+    await ended;
+  }
+
+  /** Copies the data directory as it is at one moment, as a snapshot of a virtual machine does. */
+  async snapshot(to: string): Promise<void> {
+    const child = this.#isServing ? this.#child : undefined;
+    child?.kill('SIGSTOP');
+    // A system call that is in flight may still rename or remove a file.
+    await cp(this.data, to, { recursive: true })
+      .catch(async () => {
+        await rm(to, { recursive: true, force: true });
+        await cp(this.data, to, { recursive: true });
+      })
+      .finally(() => child?.kill('SIGCONT'));
+  }
+
+  async wipe(): Promise<void> {
+    await rm(this.data, { recursive: true, force: true });
+  }
+
+  async putBack(snapshot: string): Promise<void> {
+    await this.wipe();
+    await cp(snapshot, this.data, { recursive: true });
+  }
+}
