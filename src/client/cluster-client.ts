@@ -104,15 +104,16 @@ export class ClusterClient {
     };
   }
 
-  /** The conditions of the node that responds. A server before 0.3.0 reports only whether it is ready. */
-  async nodeConditions(signal?: AbortSignal): Promise<Condition[]> {
+  /** The conditions of the node that responds, and the time of its clock. A server before 0.3.0 reports only whether it is ready. */
+  async nodeHealth(signal?: AbortSignal): Promise<{ conditions: Condition[]; time?: number }> {
     const options = signal && { signal };
     try {
-      return (await called(this.#service.getNodeHealth({}, options))).conditions.map(decodeCondition);
+      const { conditions, timeMs } = await called(this.#service.getNodeHealth({}, options));
+      return { conditions: conditions.map(decodeCondition), time: Number(timeMs) };
     } catch (error) {
       if (errorCode(error) !== 'unimplemented') throw error;
       const { status } = await called(this.#health.check({}, options));
-      return status === ServingStatus.SERVING ? [] : [notReady];
+      return { conditions: status === ServingStatus.SERVING ? [] : [notReady] };
     }
   }
 

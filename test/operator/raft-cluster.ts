@@ -188,6 +188,7 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await operator.traffic();
     await operator.attempt(['gc']);
     await operator.expectUnwell('a clock is wrong');
+    expect(await operator.problems()).toContainEqual(expect.objectContaining({ code: 'clock_skew' }));
     await operator.stop([server]);
     server.env = {};
     await operator.start(server);

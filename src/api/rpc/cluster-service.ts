@@ -96,7 +96,10 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
         health: toHealthMessage(health),
       };
     },
-    getNodeHealth: async () => ({ conditions: (await parts.health.ownConditions()).map(toConditionMessage) }),
+    async getNodeHealth() {
+      const conditions = (await parts.health.ownConditions()).map(toConditionMessage);
+      return { conditions, timeMs: BigInt(parts.clock.now()) };
+    },
     async checkStop(request) {
       const nodeId = request.nodeId || parts.nodeId;
       return { nodeId, obstacles: await parts.health.stopObstacles(nodeId) };

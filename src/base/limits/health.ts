@@ -18,6 +18,8 @@ export const healthLimits = {
   bucketProbeBytesMax: mib,
   /** A node that cannot send heartbeats for this long reports it. A change of the coordinator takes less. */
   heartbeatTroubleMilliseconds: 30_000,
+  /** Nodes whose clocks differ by more are reported. At half the life of a node's token they begin to reject each other. */
+  clockSkewMillisecondsMax: minute,
   /** How long the death of a worker is reported. */
   workerDeathReportedMilliseconds: 15 * minute,
   /** A disk is nearly full below this many free bytes, or below one part in this many of the stored and free bytes together. */

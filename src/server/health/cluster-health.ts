@@ -3,6 +3,7 @@
 // metadata, its knowledge of nodes and replicas is stale, and they are reported as unknown.
 
 import type { Clock } from '../../base/clock.js';
+import { errorCode } from '../../base/errors.js';
 import { type Condition, type HealthPart, type HealthReport, healthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
@@ -18,15 +19,18 @@ import { stopObstacles } from './stop-obstacles.js';
 export interface ClusterHealthDeps {
   readonly nodeId: string;
   readonly monitor: Pick<HealthMonitor, 'parts' | 'conditions'>;
-  readonly clock: Pick<Clock, 'after'>;
+  readonly clock: Pick<Clock, 'after' | 'now'>;
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
   readonly nodes: Pick<Nodes, 'list' | 'find'>;
   readonly members: Pick<Members, 'list'> | undefined;
   readonly isOnBucket: boolean;
   /** Undefined unless blobs are replicated over the nodes' disks. */
   map(): ClusterView['map'];
-  /** The own conditions of the node at this address. Rejects if it does not respond. */
-  conditionsAt(url: string, signal: AbortSignal): Promise<readonly Condition[]>;
+  /** The own conditions and the time of the node at this address. Rejects if it does not respond. */
+  healthAt(
+    url: string,
+    signal: AbortSignal,
+  ): Promise<{ readonly conditions: readonly Condition[]; readonly time?: number }>;
 }
 
 /** Each node's own conditions; a node that does not respond has no entry. */
@@ -112,7 +116,7 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async #askAll(): Promise<Responses> {
-    const { nodeId, nodes, rows, monitor, clock, conditionsAt } = this.#deps;
+    const { nodeId, nodes, rows, monitor, clock } = this.#deps;
     const responses = new Map<string, readonly Condition[]>([[nodeId, []]]);
     // An offline node would only make every report wait for the timeout.
     const waiting = nodes.list().filter((node) => node.nodeId !== nodeId && (node.isOnline || !rows.isCurrent));
@@ -120,7 +124,7 @@ export class ClusterHealth implements ClusterHealthSource {
     const cancel = clock.after(limits.healthPeerMillisecondsMax, () => timeout.abort());
     const askEach = async () => {
       for (let node = waiting.shift(); node !== undefined; node = waiting.shift()) {
-        const conditions = await conditionsAt(node.url, timeout.signal).catch(() => undefined);
+        const conditions = await this.#askNode(node.url, timeout.signal);
         if (conditions !== undefined)
           responses.set(
             node.nodeId,
@@ -132,5 +136,29 @@ export class ClusterHealth implements ClusterHealthSource {
     const [own] = await Promise.all([monitor.conditions(true), ...askers]);
     cancel();
     return responses.set(nodeId, own);
+  }
+
+  /** Undefined if the node does not respond. */
+  async #askNode(url: string, signal: AbortSignal): Promise<readonly Condition[] | undefined> {
+    const { nodeId, clock, healthAt } = this.#deps;
+    const skew = {
+      part: 'nodes',
+      code: 'clock_skew',
+      state: 'degraded',
+      advice: 'synchronize the clocks, as with NTP',
+    } as const;
+    try {
+      const { conditions, time = clock.now() } = await healthAt(url, signal);
+      const difference = Math.abs(time - clock.now());
+      if (difference <= limits.clockSkewMillisecondsMax) return conditions;
+      return [
+        ...conditions,
+        { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },
+      ];
+    } catch (error) {
+      if (errorCode(error) !== 'unauthenticated') return undefined;
+      const message = `it rejects the requests of ${nodeId}, probably because their clocks differ by half an hour or more`;
+      return [{ ...skew, message, refusesWrites: true }];
+    }
   }
 }

@@ -55,7 +55,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   return new ClusterHealth({
     ...{ nodeId: config.nodeId, monitor, clock, rows, nodes, members, isOnBucket },
     map: () => (copies?.isReplicated ? copies.map : undefined),
-    conditionsAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeConditions(signal),
+    healthAt: (url, signal) => new ClusterClient(transportOver(peers.transportTo(url))).nodeHealth(signal),
   });
 }
 
