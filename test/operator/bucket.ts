@@ -18,6 +18,7 @@ import {
   doorNamed,
   meanwhile,
   rollingRestart,
+  trustMetadata,
   writeLarge,
 } from './common-actions.js';
 import { blake3Of } from './doors.js';
@@ -106,12 +107,6 @@ async function rebuild(operator: Operator<Bucket>, codes: readonly string[]): Pr
   await operator.run([...command, ...flags], { env: server!.env, ownProcess: true });
 }
 
-/** After a rebuild nothing is collected until the operator has checked the names. */
-async function trustMetadata(operator: Operator): Promise<void> {
-  await operator.verify();
-  if ((await operator.attempt(['gc'])).code !== 0) await operator.follow(['gc_suspended'], /trust-metadata/);
-}
-
 export const bucketActions: Actions<Bucket> = {
   ...commonActions,
   'restart one after the other with empty directories': (operator) =>
@@ -191,9 +186,9 @@ export const bucketActions: Actions<Bucket> = {
     await operator.start(...servers);
     await operator.expectUnwell('the metadata is older than the bucket');
     await operator.attempt(['gc']);
-    await rebuild(operator, ['metadata_superseded', 'forgotten_objects']);
+    await rebuild(operator, ['forgotten_objects']);
     await operator.until('the servers take writes again', async () =>
-      (await operator.problems()).every(({ code }) => code === 'gc_suspended'),
+      (await operator.problems()).every(({ code }) => code === 'metadata_distrusted'),
     );
     await trustMetadata(operator);
     await operator.untilWell();

@@ -44,7 +44,6 @@ export async function backUp(operator: Operator): Promise<Ledger> {
   return operator.ledger.copy();
 }
 
-/** Fills all servers' disks or one, until writes are refused. */
 export async function fillDisk(operator: Operator, server: ServerProcess): Promise<void> {
   operator.note(`fill the disk of ${server.name}`);
   await server.disk.fill();
@@ -56,6 +55,20 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
   await meanwhile(operator);
   server.disk.makeRoom();
   await operator.untilWell();
+}
+
+/** After old metadata was seen, nothing is collected until the operator has checked the names. */
+export async function trustMetadata(operator: Operator): Promise<void> {
+  await operator.verify();
+  for (const server of operator.serving) {
+    if (
+      !(await operator.problems(server)).some(
+        ({ code, node }) => code === 'metadata_distrusted' && node === server.name,
+      )
+    )
+      continue;
+    await operator.run(await operator.advice(['metadata_distrusted'], /trust-metadata/), { server: server.url });
+  }
 }
 
 async function restartAll(operator: Operator, change: () => unknown, signal?: 'SIGTERM'): Promise<void> {

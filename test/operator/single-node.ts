@@ -14,6 +14,7 @@ import {
   meanwhile,
   shiftedClock,
   toggleWorkers,
+  trustMetadata,
   writeLarge,
 } from './common-actions.js';
 import { blake3Of } from './doors.js';
@@ -89,6 +90,7 @@ export const singleNodeActions: Actions<Setup> = {
     await rm(meta, { recursive: true });
     await rename(right, meta);
     await operator.start(server!);
+    await trustMetadata(operator);
     await operator.untilWell();
   },
 

@@ -1,26 +1,55 @@
-// One round of the operator test: every action once, in an order that the seed decides, with traffic in between.
+// The rounds of the operator test. A round does every action once, in an order that the seed decides, with traffic in between. A round
+// with an odd seed begins with release 0.2.0, and upgrades it.
 
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll } from 'vitest';
+import { itRandom } from '../support/it-random.js';
+import { withDirectory } from '../support/local-store.js';
 import type { SeededRandom } from '../support/random.js';
+import { compileRelease, findRelease } from '../support/released-program.js';
+import { describeWith } from '../support/shared.js';
+import { smallDisks } from '../support/small-disk.js';
 import { type Actions, rollingRestart } from './common-actions.js';
 import { doors } from './doors.js';
 import { Operator, type Setup } from './operator.js';
 
-export interface Round<S extends Setup> {
+export function describeOperator<S extends Setup>(
+  name: string,
+  roundsCount: number,
+  makeSetup: (directory: string, seed: number) => Promise<S>,
+  actions: Actions<S>,
+): void {
+  describeWith(name, 'small disks and the history of releases', smallDisks && findRelease('0.2.0'), (version) => {
+    let releaseDirectory: string;
+    let release: string;
+
+    beforeAll(async () => {
+      releaseDirectory = await mkdtemp(join(tmpdir(), 'cairn-release-'));
+      release = await compileRelease(version, releaseDirectory);
+    });
+
+    afterAll(() => rm(releaseDirectory, { recursive: true }));
+
+    itRandom('survives its operator, and its status tells the truth', roundsCount, (random) =>
+      withDirectory(async (directory) =>
+        runRound({ setup: await makeSetup(directory, random.seed), actions, random, directory, release }),
+      ),
+    );
+  });
+}
+
+interface Round<S extends Setup> {
   readonly setup: S;
   readonly actions: Actions<S>;
   readonly random: SeededRandom;
   readonly directory: string;
-  /** The command of release 0.2.0. Rounds with odd seeds begin with it, and upgrade. */
+  /** The command of release 0.2.0. */
   readonly release: string;
 }
 
-export async function runRound<S extends Setup>({
-  setup,
-  actions,
-  random,
-  directory,
-  release,
-}: Round<S>): Promise<void> {
+async function runRound<S extends Setup>({ setup, actions, random, directory, release }: Round<S>): Promise<void> {
   const operator = new Operator(setup, random, directory);
   // To look into one action: CAIRN_ACTIONS=drain.
   const waiting = Object.entries(actions).filter(([name]) => name.match(process.env.CAIRN_ACTIONS ?? ''));
