@@ -7,6 +7,8 @@ export interface Item {
   readonly door: Door;
   readonly handle: string;
   readonly bytes: Uint8Array;
+  /** Only a name of its bytes, which does not keep them from being deleted by their digest. */
+  readonly isAlias: boolean;
   /** `either` after a request without a definite response, and for what a cache may have evicted. */
   state: 'present' | 'deleted' | 'either';
 }
@@ -53,7 +55,7 @@ export class Ledger {
   /** The blob itself was deleted, and so was every other item that is only a name of its bytes. */
   blobDeleted(bytes: Uint8Array): void {
     for (const item of this.items) {
-      if (item.door.isByContent && item.state === 'present' && item.bytes === bytes) item.state = 'either';
+      if (item.isAlias && item.state === 'present' && item.bytes === bytes) item.state = 'either';
     }
   }
 

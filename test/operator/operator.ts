@@ -195,7 +195,9 @@ export class Operator<S extends Setup = Setup> {
       door.write(server, { name: String(++this.#lastName), bytes }, scratch),
     );
     if (handle === undefined) return undefined;
-    const item: Item = { door, handle, bytes, state: this.isCache && door.isEvictable ? 'either' : 'present' };
+    // Release 0.2.0 stores a git-lfs object as no more than an alias.
+    const isAlias = door.isByContent === true || (this.isMixed && door.gateway === 'lfs');
+    const item: Item = { door, handle, bytes, isAlias, state: this.isCache && door.isEvictable ? 'either' : 'present' };
     this.ledger.record(item);
     return item;
   }
