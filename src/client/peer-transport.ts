@@ -41,8 +41,10 @@ export function openPeerTransport(
     } catch (error) {
       span?.end(error);
       if (errorCode(error) !== 'unauthenticated') throw error;
-      // One of the two has not heard of a new key yet, or they do not share their metadata.
-      throw new CairnError('unavailable', `${address.host} does not know this node`, { cause: error });
+      // One of the two has not heard of a new key yet, their clocks are far apart, or they do not share their metadata.
+      throw new CairnError('unavailable', `${address.host} does not know this node: do their clocks agree?`, {
+        cause: error,
+      });
     }
   };
   return {

@@ -350,6 +350,10 @@ describeWith('the pages', 'curl', curl, () => {
     await cache.stop();
   });
 
+  it('show that all is well', async () => {
+    expect(await bash('cairn status', 'docs/HEALTH.md')).toMatch(/\nall is well\n$/);
+  });
+
   it('show that old blobs are whole', async () => {
     const commands = `printf hello | cairn put -\n${exampleWith('cairn scrub', 'docs/OPERATING.md')}`;
     expect(await run('bash', strict, commands)).toMatch(/\nnothing is damaged\nblake3:ea8f163d\w+ 5 20\S+Z\n$/);

@@ -49,7 +49,7 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
   await server.disk.fill();
   await operator.until('the disk is full', async () => {
     await fetch(`${server.url}/blobs`, { method: 'POST', body: operator.random.bytes(500_000) }).catch(() => {});
-    return (await operator.problems()).some(({ code }) => code === 'no_space');
+    return (await operator.problems()).some(({ part, state }) => part === 'disk' && state === 'failing');
   });
   await operator.expectUnwell('a disk is full');
   await meanwhile(operator);

@@ -25,6 +25,8 @@ export const healthLimits = {
   /** A disk is nearly full below this many free bytes, or below one part in this many of the stored and free bytes together. */
   scarceDiskBytes: 1024 * mib,
   scarceDiskParts: 20,
+  /** With less, a chunk of a file may not fit. */
+  exhaustedDiskBytes: 2 * mib,
   /** A server that takes longer to start opens its ports, and says there what it waits for. */
   startingListenMilliseconds: 5000,
 } as const;

@@ -156,7 +156,7 @@ export class ClusterHealth implements ClusterHealthSource {
         { ...skew, message: `its clock differs by ${Math.round(difference / 1000)} s from that of ${nodeId}` },
       ];
     } catch (error) {
-      if (errorCode(error) !== 'unauthenticated') return undefined;
+      if (errorCode((error as Error).cause) !== 'unauthenticated') return undefined;
       const message = `it rejects the requests of ${nodeId}, probably because their clocks differ by half an hour or more`;
       return [{ ...skew, message, refusesWrites: true }];
     }

@@ -61,7 +61,9 @@ export function diskSpaceCheck(
       const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskParts);
       if (freeBytes >= wanted || serving.reason === 'no_space') return [];
       const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
-      return [{ code: 'little_space', state: 'degraded', message, advice: freeSpace }];
+      // The store keeps taking small blobs until they, too, find no space.
+      const state = freeBytes < limits.exhaustedDiskBytes ? 'failing' : 'degraded';
+      return [{ code: 'little_space', state, message, advice: freeSpace }];
     },
   };
 }
