@@ -54,11 +54,14 @@ export const singleNodeActions: Actions<Setup> = {
   'fill the disk': (operator) => fillDisk(operator, operator.setup.servers[0]!),
 
   async 'damage a blob, back up again, and restore it'(operator) {
-    const { bytes } = await writeLarge(operator);
+    const standalone = await operator.write(doorNamed('blob'), operator.random.bytes(100_000));
+    const items = [standalone!, await writeLarge(operator)];
     await backUp(operator);
     const [server] = operator.setup.servers;
     await operator.stop([server!]);
-    expect(await damageFile(server!, bytes, operator.random.pick(['overwrite', 'remove'] as const))).toBe(true);
+    for (const { bytes } of items) {
+      expect(await damageFile(server!, bytes, operator.random.pick(['overwrite', 'remove'] as const))).toBe(true);
+    }
     await operator.start(server!);
     if (operator.random.chance(0.5)) await operator.verify({ hidesData: true });
     else await operator.attempt(['scrub', '--now']);
