@@ -9,7 +9,7 @@ import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 import { untilTrue } from '../base/until-true.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
-import { present, textKey } from '../meta/keys.js';
+import { textKey } from '../meta/keys.js';
 import type { Compare, KvStore } from '../meta/kv.js';
 import type { ClusterMap } from './cluster-map.js';
 import { encodeOutcome, movedKey } from './move-reports.js';
@@ -100,10 +100,11 @@ export class BehindRows {
     return (await this.#kv.txn({ compares: [isPlaced], success })).succeeded;
   }
 
-  /** As the metadata has it now, whatever this node has heard of. */
-  async isNoted(missed: Missed): Promise<boolean> {
-    const { succeeded } = await this.#kv.txn({ compares: [present(textKey(behindKey(missed)))], success: [] });
-    return succeeded;
+  /** The revision since which the node is stale; undefined if it is not. As the metadata has it now, whatever this node has heard of. */
+  async staleSince(missed: Missed): Promise<number | undefined> {
+    const range = { start: textKey(behindKey(missed)) };
+    const [found] = (await this.#kv.txn({ success: [{ kind: 'range', range }] })).results;
+    return found?.kind === 'range' ? found.items[0]?.createRevision : undefined;
   }
 
   /** To be called when a fill begins, with a name of its own. */

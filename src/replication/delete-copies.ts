@@ -30,7 +30,8 @@ async function deleteOnAll(
   const isUp = (nodeId: string) => map.isUp(nodeId);
   const known = { placement: map.placement, withOldBlobs };
   for (const hash of hashes) if (!canDelete(known, hash, isUp)) throw refusalToDelete(known, hash, isUp);
-  await tombstones.record(hashes, options.partsOnly ? 'collected' : 'deleted');
+  const kind = options.partsOnly ? 'collected' : 'deleted';
+  await tombstones.record(hashes, kind);
   const { placement } = map;
   const quorum = { placement, withOldBlobs };
   const holdersIn = (index: number) => {
@@ -56,6 +57,8 @@ async function deleteOnAll(
   await behind.note(() =>
     reached.flatMap((done, at) => missedBy(map, hashes[at]!, isGone(at) ? done : new Set(), 'deletion')),
   );
+  const missed = hashes.filter((hash, at) => isGone(at) && missedBy(map, hash, reached[at]!, 'deletion').length > 0);
+  await tombstones.record(missed, kind);
   for (const [at, hash] of hashes.entries()) {
     if (!isGone(at)) throw refusalToDelete(quorum, hash, (nodeId) => reached[at]!.has(nodeId));
   }

@@ -19,7 +19,7 @@ import { findGone, type GoneBlobs, type GoneBlobsParts } from './gone-blobs.js';
 import type { GroupNotes } from './group-notes.js';
 import type { OwnStore, Recording } from './own-store.js';
 import { majority } from './placement.js';
-import { findCurrent } from './replica-survey.js';
+import { isCurrent, readStates } from './replica-survey.js';
 import { type SendBlobsParts, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
@@ -37,7 +37,7 @@ export interface MoveParts extends CopyBlobsParts, SendBlobsParts, GoneBlobsPart
   readonly map: ClusterMap;
   readonly nodes: CopyBlobsParts['nodes'];
   readonly own: OwnStore;
-  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'isNoted' | 'note'>;
+  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
   readonly notes: Pick<GroupNotes, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -67,7 +67,7 @@ export async function* fillGroup(
   try {
     // Whoever has not heard yet that this node joins sends it nothing, and does not note that it has missed something.
     if (isJoining) await unlessCanceled(parts.writesSettled([]), signal);
-    if (witnesses !== undefined && (await findCurrent(parts, group, witnesses)).length === 0)
+    if (witnesses !== undefined && !(await readStates(parts, group, witnesses)).some(isCurrent))
       throw tooFewSources(group);
     const awaited = yield* fetchAndDelete(parts, group, { sources, recording, isPartial, isJoining }, signal);
     await parts.notes.fill(group, sources, signal);

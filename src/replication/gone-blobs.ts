@@ -13,7 +13,14 @@ import { limits } from '../base/limits.js';
 import { Places } from '../base/places.js';
 import type { ClusterMap } from './cluster-map.js';
 import type { HeldBlob } from './compare-group.js';
-import { askReplica, findCurrent, lackersMin, type ReplicaSurveyParts, weighTombstone } from './replica-survey.js';
+import {
+  askReplica,
+  isCurrent,
+  lackersMin,
+  type ReplicaSurveyParts,
+  readStates,
+  weighTombstone,
+} from './replica-survey.js';
 import type { Tombstones } from './tombstones.js';
 
 export interface GoneBlobsParts extends ReplicaSurveyParts {
@@ -65,19 +72,20 @@ export async function findGone(
   for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
     await writesSettled(hashes.slice(at, at + limits.batchItemsCountMax));
   }
-  const [recorded, current] = await Promise.all([tombstones.find(hashes), findCurrent(parts, group, asked)]);
+  const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(parts, group, asked)]);
   const awaited = unread.find(isExpected);
   const decide = async (hash: BlobHash) => {
     const key = hashKey(hash);
-    const answers = await Promise.all(asked.map((nodeId) => askReplica(parts, nodeId, hash, current)));
-    const verdict = recorded.has(key) ? weighTombstone({ replicas }, answers) : 'stored';
+    const answers = await Promise.all(states.map((replica) => askReplica(parts, replica, hash)));
+    const revision = recorded.get(key);
+    const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, answers, revision);
     if (verdict !== 'stored' && verdict !== 'deleted' && awaited !== undefined) {
       const message = `${awaited} has to say whether ${formatHash(hash)} was stored again after its deletion`;
       found.undecided.set(key, new CairnError('unavailable', message));
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
       found.gone.add(key);
     } else if (answers.some(({ hasCopy }) => !hasCopy)) {
-      const lackers = answers.filter(({ hasCopy, isCurrent }) => isCurrent && !hasCopy).map(({ nodeId }) => nodeId);
+      const lackers = answers.filter((answer) => isCurrent(answer) && !answer.hasCopy).map(({ nodeId }) => nodeId);
       found.underReplicated.set(key, lackers);
     }
   };

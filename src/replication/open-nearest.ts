@@ -14,7 +14,7 @@ import { ReplicatedHandle, type ReplicatedHandleParts } from './replicated-handl
 import { findDeleted, isStaleCopy, type StaleCopiesParts } from './stale-copies.js';
 
 export interface OpenNearestParts extends GroupNodesParts, Pick<StaleCopiesParts, 'tombstones'> {
-  readonly behind: Pick<BehindRows, 'note' | 'isNoted'>;
+  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
 }

@@ -9,36 +9,43 @@ import { majority, type PlacementGroup } from './placement.js';
 
 export interface ReplicaSurveyParts {
   readonly nodes: Pick<NodeStores, 'ask'>;
-  readonly behind: Pick<BehindRows, 'isNoted'>;
+  readonly behind: Pick<BehindRows, 'staleSince'>;
 }
 
 export interface ReplicaAnswer {
   readonly nodeId: string;
-  readonly isCurrent: boolean;
+  /** The revision of the metadata since which it is stale; undefined if it is current. */
+  readonly staleSince: number | undefined;
   /** A damaged copy counts, although no list shows it. */
   readonly hasCopy: boolean;
 }
 
-/** Those of the nodes that are current. Reads the metadata, because this node's map may lag. */
-export async function findCurrent(
+export type ReplicaState = Omit<ReplicaAnswer, 'hasCopy'>;
+
+/** Reads the metadata, because this node's map may lag. */
+export function readStates(
   { behind }: Pick<ReplicaSurveyParts, 'behind'>,
   group: number,
   nodeIds: readonly string[],
-): Promise<string[]> {
-  const areStale = await Promise.all(nodeIds.map((nodeId) => behind.isNoted({ nodeId, group })));
-  return nodeIds.filter((_, at) => !areStale[at]);
+): Promise<ReplicaState[]> {
+  return Promise.all(
+    nodeIds.map(async (nodeId) => ({ nodeId, staleSince: await behind.staleSince({ nodeId, group }) })),
+  );
+}
+
+export function isCurrent({ staleSince }: ReplicaState): boolean {
+  return staleSince === undefined;
 }
 
 /** Fails as the node does. */
 export async function askReplica(
   { nodes }: Pick<ReplicaSurveyParts, 'nodes'>,
-  nodeId: string,
+  replica: ReplicaState,
   hash: BlobHash,
-  current: readonly string[],
 ): Promise<ReplicaAnswer> {
-  const handle = await nodes.ask(nodeId, (store) => store.open(hash));
+  const handle = await nodes.ask(replica.nodeId, (store) => store.open(hash));
   await handle?.close();
-  return { nodeId, isCurrent: current.includes(nodeId), hasCopy: handle !== undefined };
+  return { ...replica, hasCopy: handle !== undefined };
 }
 
 /** So many replicas lack a blob that the others are no majority. */
@@ -47,7 +54,7 @@ export function lackersMin(group: Pick<PlacementGroup, 'replicas'>): number {
 }
 
 /**
- * What the answers mean for a blob that has a tombstone:
+ * What the answers mean for a blob whose tombstone has this revision:
  * - `stored`: it was stored again, or the deletion failed;
  * - `deleted`: no later write can have been acknowledged;
  * - `probably deleted`: the same, on the word of a current replica alone;
@@ -56,11 +63,13 @@ export function lackersMin(group: Pick<PlacementGroup, 'replicas'>): number {
 export function weighTombstone(
   group: Pick<PlacementGroup, 'replicas'>,
   answers: readonly ReplicaAnswer[],
+  revision: number,
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
   const lackers = answers.filter(({ hasCopy }) => !hasCopy);
-  const currentLackersCount = lackers.filter(({ isCurrent }) => isCurrent).length;
-  if (answers.some(({ hasCopy, isCurrent }) => hasCopy && isCurrent)) {
-    // Current replicas disagree only if one has gone back in time unnoticed, or a write or a deletion was interrupted.
+  const currentLackersCount = lackers.filter(isCurrent).length;
+  // A replica that missed the deletion was marked as stale before the tombstone was last written.
+  if (answers.some((answer) => answer.hasCopy && (isCurrent(answer) || answer.staleSince! > revision))) {
+    // A current replica then lacks it only if one of the two has gone back in time unnoticed, or a change was interrupted.
     return currentLackersCount >= majority(group) ? 'deleted' : 'stored';
   }
   if (lackers.length >= lackersMin(group)) return 'deleted';

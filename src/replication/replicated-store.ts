@@ -46,7 +46,7 @@ import { resultAfter } from './write-outcome.js';
 export interface ReplicatedStoreParts {
   readonly map: ClusterMap;
   readonly nodes: NodeStores;
-  readonly behind: Pick<BehindRows, 'note' | 'isNoted'>;
+  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
   /** As `WriteCopiesParts.freeBytes`. */

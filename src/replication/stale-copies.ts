@@ -7,7 +7,13 @@ import { Places } from '../base/places.js';
 import type { ClusterMap } from './cluster-map.js';
 import { isSilence } from './node-stores.js';
 import { groupOf } from './placement.js';
-import { askReplica, findCurrent, type ReplicaSurveyParts, weighTombstone } from './replica-survey.js';
+import {
+  askReplica,
+  type ReplicaState,
+  type ReplicaSurveyParts,
+  readStates,
+  weighTombstone,
+} from './replica-survey.js';
 import type { Tombstones } from './tombstones.js';
 
 export interface StaleCopiesParts extends ReplicaSurveyParts {
@@ -32,18 +38,18 @@ export async function findDeleted(parts: StaleCopiesParts, hashes: readonly Blob
   const { placement } = map;
   const deleted = new Set<string>();
   if (!map.isCurrent) return deleted;
-  const currentOf = new Map<number, Promise<string[]>>();
+  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ifSilent));
+  const statesOf = new Map<number, Promise<ReplicaState[]>>();
   const check = async (hash: BlobHash) => {
     const index = groupOf(placement, hash);
     const group = placement.groups[index]!;
     const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
-    if (!currentOf.has(index)) currentOf.set(index, findCurrent(parts, index, asked));
-    const current = await currentOf.get(index)!;
-    const answers = await Promise.all(asked.map((nodeId) => askReplica(parts, nodeId, hash, current).catch(ifSilent)));
-    const verdict = weighTombstone(group, answers.flat());
+    if (!statesOf.has(index)) statesOf.set(index, readStates(parts, index, asked));
+    const states = await statesOf.get(index)!;
+    const answers = await Promise.all(states.map((replica) => askReplica(parts, replica, hash).catch(ifSilent)));
+    const verdict = weighTombstone(group, answers.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
   };
-  const recorded = new Set<string>(await tombstones.find(hashes).catch(ifSilent));
   const places = new Places(limits.copiesAtOnceCountMax);
   const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
   await Promise.all(doubtful.map((hash) => places.run(() => check(hash)).catch(ifSilent)));

@@ -218,9 +218,6 @@ export class Sweeps {
     const gone = new Map([...questions.keys()].map((nodeId) => [nodeId, goneAt(nodeId, answers.get(nodeId))]));
     const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
     const isGone = (blob: BlobHash) => this.#isEnough(cause, blob, isGoneAt(blob));
-    const isMissed = (blob: BlobHash) => holdersOf(map.placement, [blob]).some(({ nodeId }) => !isGoneAt(blob)(nodeId));
-    const missed = cause === 'ordered' ? [] : going.filter((blob) => isGone(blob) && isMissed(blob));
-    await tombstones.record(missed, 'collected');
     await behind.note(() =>
       going.flatMap((blob): Missed[] => {
         const holders = holdersOf(map.placement, [blob]);
@@ -231,6 +228,9 @@ export class Sweeps {
         return holders.filter(({ nodeId }) => !isGone(blob) || !isGoneAt(blob)(nodeId));
       }),
     );
+    const isMissed = (blob: BlobHash) => holdersOf(map.placement, [blob]).some(({ nodeId }) => !isGoneAt(blob)(nodeId));
+    const missed = going.filter((blob) => isGone(blob) && isMissed(blob));
+    await tombstones.record(missed, cause === 'ordered' ? 'deleted' : 'collected');
     const found = new Set([...answers.values()].flatMap(({ deleted }) => deleted).map(hashKey));
     return {
       deleted: going.filter((blob) => found.has(hashKey(blob)) && isGone(blob)),

@@ -36,7 +36,10 @@ export class Tombstones {
     this.#parts = parts;
   }
 
-  /** Resolves when the tombstones are durable. Fails as the metadata does. */
+  /**
+   * Resolves when the tombstones are durable. Fails as the metadata does. If a node has missed a deletion, this must be called (again)
+   * after that node was marked as stale: see `weighTombstone`.
+   */
   async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
     const { kv, random } = this.#parts;
     const value = textKey(kind);
@@ -59,15 +62,15 @@ export class Tombstones {
   }
 
   /**
-   * The `hashKey` of each blob that has a tombstone. While a node of release 0.2.0 is in the cluster, any blob may have been deleted
-   * without one, so all are returned.
+   * The revisions of the tombstones of these blobs, by `hashKey`. While a node of release 0.2.0 is in the cluster, any blob may have been deleted
+   * without one, so all are returned, as if they had been deleted just now.
    */
-  async find(blobs: readonly BlobHash[]): Promise<ReadonlySet<string>> {
+  async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
     const { kv, map } = this.#parts;
-    if (!map.recordsDeletions) return new Set(blobs.map(hashKey));
+    if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
     const places = new Places(limits.tombstonesReadAtOnceCountMax);
     const pages = await Promise.all(blobs.map((blob) => places.run(() => kv.range({ start: keyOf(blob) }))));
-    return new Set(blobs.filter((_, at) => pages[at]!.items.length > 0).map(hashKey));
+    return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
 
   /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */

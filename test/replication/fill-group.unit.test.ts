@@ -95,12 +95,12 @@ it.each([
     writesSettled: async () => void (await stores.get('b')!.write(bytes)),
   });
   // The last node fetches the blob right after it was asked for it, and then has missed nothing.
-  const isNoted = async () => {
+  const staleSince = async () => {
     await stores.get('c')!.write(bytes);
-    return false;
+    return undefined;
   };
   const rows: typeof parts.behind = {
-    isNoted,
+    staleSince,
     note: (missed) => behind.note(missed),
     fillBegins: (...fill) => behind.fillBegins(...fill),
     fillEnds: (...fill) => behind.fillEnds(...fill),
@@ -276,6 +276,22 @@ it('fetches a blob that was deleted and stored again, although one of its two ho
   await cluster.readBehind();
   expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
   expect(await cluster.readBehind()).toEqual(['c/0']);
+  await cluster.close();
+});
+
+it('keeps the last copy of a blob that was stored again, although it has become stale since', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('stored twice');
+  const { hash } = digestBlob(bytes);
+  const store = cluster.storeAt('a');
+  await store.delete([hash]);
+  cluster.down.add('b');
+  await store.write(bytes);
+  cluster.down.delete('b');
+  await cluster.stores.get('c')!.delete([hash]);
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 

@@ -80,7 +80,7 @@ it('moves a group once, though it sees other changes before its own', async () =
       },
     },
     behind: {
-      isNoted: (missed) => behind.isNoted(missed),
+      staleSince: (missed) => behind.staleSince(missed),
       note: (missed) => behind.note(missed),
       fillBegins(...fill) {
         begunCount++;

@@ -27,7 +27,7 @@ const countRows = () => cluster.kv.count(prefixRange(textKey('retain/tombstones/
 it('finds the blobs that were recorded, and no others', async () => {
   const [deleted, other] = hashes(0, 2) as [BlobHash, BlobHash];
   await cluster.tombstones.record([deleted, deleted], 'deleted');
-  expect([...(await cluster.tombstones.find([deleted, other]))]).toEqual([hashKey(deleted)]);
+  expect([...(await cluster.tombstones.find([deleted, other])).keys()]).toEqual([hashKey(deleted)]);
 });
 
 it('keeps the newest of each kind, so that evictions do not push out explicit deletes', async () => {

@@ -153,7 +153,9 @@ export class SimulatedCluster {
   async #start(machine: Machine): Promise<void> {
     const { clock } = this;
     const { name: self } = machine;
+    let isClosed = false;
     const kv = through(this.#kv, async (work) => {
+      if (isClosed) throw new CairnError('unavailable', 'the process has ended');
       // Now and then others are faster.
       if (this.#random.chance(0.05)) await sleep(clock, this.#random.between(0, 1000));
       await machine.thawed;
@@ -282,6 +284,7 @@ export class SimulatedCluster {
         await generation.close(mover.isCompared);
         map.close();
         await rows.close();
+        isClosed = true;
       },
     };
     mover.start();
