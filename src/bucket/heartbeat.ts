@@ -1,5 +1,6 @@
 // Keeps a session alive, and ends those of others that are silent for long, each by its own clock. A node that cannot tell the others
 // that it is alive must stop to promise anything before they give it up: `isValid` says how long it may go on.
+// Each heartbeat also ends the session if the metadata has gone back behind what this node knows.
 
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
@@ -10,8 +11,10 @@ import {
   beatKey,
   beatPrefix,
   consentsPrefix,
+  decodeNumber,
   encodeNumber,
   headKey,
+  lastChangeKey,
   nameBehind,
   removalsPrefix,
   sessionKey,
@@ -24,6 +27,10 @@ export interface HeartbeatParts {
   readonly session: string;
   /** The earliest revision whose objects this node may still read. */
   readonly reading: () => number;
+  /** The latest revision that this node has applied. */
+  readonly applied: () => number;
+  /** The number of the last change of this session that the metadata has confirmed. */
+  readonly confirmedChange: () => number;
   readonly onOver: (reason: unknown) => void;
 }
 
@@ -118,18 +125,25 @@ export class Heartbeat {
   }
 
   async #beat(): Promise<void> {
-    const { kv, clock, session, reading, onOver } = this.#parts;
+    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.#parts;
     const sentAt = clock.monotonic();
+    const [knownRevision, knownChange] = [applied(), confirmedChange()];
     const key = beatKey(session);
     const { succeeded, revision, results } = await kv.txn({
       compares: [present(sessionKey(session))],
       success: [
         { kind: 'range', range: { start: key } },
+        { kind: 'range', range: { start: lastChangeKey(session) } },
         { kind: 'put', key, value: encodeNumber(reading()) },
       ],
     });
-    const before = results[0]?.kind === 'range' ? results[0].items[0] : undefined;
-    const isForgotten = succeeded && (before?.revision ?? 0) < this.#confirmed;
+    const [lastBeat, lastChange] = results.map((result) => (result.kind === 'range' ? result.items[0] : undefined));
+    // A snapshot may have the last heartbeat, and lack the changes that this session or another has made after it.
+    const isForgotten =
+      succeeded &&
+      ((lastBeat?.revision ?? 0) < this.#confirmed ||
+        (lastChange === undefined ? 0 : decodeNumber(lastChange.value)) < knownChange ||
+        revision <= knownRevision);
     if (!succeeded || isForgotten) {
       const why = isForgotten
         ? 'the metadata has gone back to an older state'

@@ -150,8 +150,12 @@ export class LiveSession {
       onTrouble: (err) => report('warn', 'this node cannot follow the others at present', { err }),
     });
     const reads = new OpenReads(() => this.#order.applied);
-    this.#heartbeat = new Heartbeat({ kv, clock, session: id, reading: () => reads.oldest, onOver: over }, begunAt);
     const changes = new OwnChanges({ kv, clock, random, session: id, onOver: over });
+    const progress = { applied: () => this.#order.applied, confirmedChange: () => changes.confirmed };
+    this.#heartbeat = new Heartbeat(
+      { kv, clock, session: id, reading: () => reads.oldest, ...progress, onOver: over },
+      begunAt,
+    );
     const fence = new GenerationFence({
       ...{ kv, objects, clock, random, report, session: id, order: this.#order, heartbeat: this.#heartbeat },
       signal: this.#stopping.signal,

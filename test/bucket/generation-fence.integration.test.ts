@@ -3,8 +3,12 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
+import { CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
 import type { BucketStore } from '../../src/bucket/bucket-store.js';
+import { beatPrefix, generationKey } from '../../src/bucket/order-rows.js';
+import { keyText, textKey } from '../../src/meta/keys.js';
+import type { KvStore, Operation } from '../../src/meta/kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../support/bucket-nodes.js';
 import { seededRandom } from '../support/random.js';
@@ -133,3 +137,46 @@ it('notices restored metadata that has forgotten a single write of a server that
     await nodes.restore(backup);
     expect((await nodes.start()).isSuperseded).toBe(true);
   }));
+
+/** A connection whose metadata can be replaced. Its open watches stay silent then, as those of etcd do for a future revision. */
+function connectTo(kv: KvStore) {
+  const link = { kv, isDelayingUpkeep: false };
+  const isUpkeep = (operation: Operation) =>
+    operation.kind === 'put' &&
+    [beatPrefix, keyText(generationKey)].some((key) => keyText(operation.key).startsWith(key));
+  const txn: KvStore['txn'] = (request, ...rest) =>
+    link.isDelayingUpkeep && request.success?.some(isUpkeep)
+      ? Promise.reject(new CairnError('unavailable', 'no connection yet'))
+      : link.kv.txn(request, ...rest);
+  const get = (_: KvStore, name: 'get') => (name === ('txn' as string) ? txn : link.kv[name].bind(link.kv));
+  return { link, kv: new Proxy(kv, { get }) };
+}
+
+it.each(['its own writes', 'the writes of a server that is gone'])(
+  'notices under a running server that the metadata has lost %s, but no heartbeat and no generation',
+  (lost) =>
+    withTurningNodes(async (nodes, clock) => {
+      const [own, other] = [connectTo(nodes.kv), connectTo(nodes.kv)];
+      const store = await nodes.start({ ...maintained, kv: own.kv });
+      const writer = lost === 'its own writes' ? store : await nodes.start({ kv: other.kv });
+      const { digest } = await store.write(large(), { part: true });
+      await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+      for (const { link } of [own, other]) link.isDelayingUpkeep = true;
+      await sleep(clock, limits.bucketBeatMilliseconds / 4);
+      const restored = await cloneMetadata(nodes);
+      const later = await writeSmall(writer, 3);
+      await store.list({ limit: 1 });
+      // Other clients of the metadata may raise its revision before this server is back.
+      for (let i = 0; writer === store && i < 10; i++) {
+        await restored.txn({ success: [{ kind: 'put', key: textKey('other'), value: textKey('') }] });
+      }
+      Object.assign(own.link, { kv: restored, isDelayingUpkeep: false });
+
+      await sleep(clock, 2 * limits.bucketBeatMilliseconds);
+      const collecting = store.condemn([digest.hash], 'unneeded');
+      await expect(collecting).rejects.toMatchObject({ code: 'failed_precondition' });
+      expect(store.difference.forgotten).toBeGreaterThanOrEqual(later.length);
+      await store.rebuild();
+      for (const each of [digest, ...later]) await readWhole(store, each);
+    }),
+);
