@@ -202,6 +202,15 @@ export class ObjectRows {
     return object;
   }
 
+  /**
+   * What the entry of a blob that is written as a part must say: a part that repairs a damaged standalone blob leaves it standalone.
+   * The writer decides this, so that every node, every release and a rebuild read the same from the log.
+   */
+  staysPart(hash: BlobHash): true | undefined {
+    const row = this.catalog.find(hash);
+    return row?.damaged !== true || row.part === true || undefined;
+  }
+
   /** Whether the blob's row is this one still. */
   isAt(hash: BlobHash, { segment, offset }: BlobRow): boolean {
     const row = this.catalog.find(hash);

@@ -237,7 +237,8 @@ export class Rebuilder {
 
   /** Undefined if its bytes are damaged, or gone. */
   async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
-    const { hash, size, part, kind } = entry;
+    const { hash, size, kind } = entry;
+    const part = entry.part && this.#parts.rows.staysPart(hash);
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
     if (kind === 'packed') {

@@ -246,7 +246,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       this.#parts.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      return result(digest, await this.#store(digest, part, () => this.#itemOf(spooled, part)));
+      const itemOf = () => this.#itemOf(spooled, part && this.#parts.rows.staysPart(digest.hash));
+      return result(digest, await this.#store(digest, part, itemOf));
     } finally {
       await dropSpooled(this.#parts.temporary, spooled);
     }

@@ -23,10 +23,13 @@ export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal:
   const group = groupOf(map.placement, hash);
   const { replicas, joining, leaving } = map.placement.groups[group]!;
   const whole: string[] = [];
+  const standalone = new Set<string>();
   const lacking: string[] = [];
   const look = async (nodeId: string) => {
     try {
       const isWhole = await nodes.ask(nodeId, (store) => isWholeIn(store, hash, signal));
+      const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { kept: true })) : [];
+      if (kept !== undefined) standalone.add(nodeId);
       (isWhole ? whole : lacking).push(nodeId);
     } catch (error) {
       refuseWhenCanceled(signal);
@@ -34,7 +37,9 @@ export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal:
     }
   };
   await Promise.all([...replicas, ...joining, ...leaving].map(look));
-  const [source] = whole.sort((a, b) => map.distance(a) - map.distance(b));
+  // A replica that has missed a standalone write may have the blob as a part. Copies of that one could be collected.
+  const isPart = (nodeId: string) => Number(!standalone.has(nodeId));
+  const [source] = whole.sort((a, b) => isPart(a) - isPart(b) || map.distance(a) - map.distance(b));
   if (source === undefined) return { isWhole: false, mendedCopies: 0 };
   const wanting = lacking.filter((nodeId) => !leaving.includes(nodeId));
   const mended: string[] = [];

@@ -5,6 +5,8 @@ import { sleep } from '../../src/base/clock.js';
 import { CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/blake3/hasher.js';
+import { logName } from '../../src/bucket/log-names.js';
+import { packedBlobRecord } from '../../src/cas/blob-records.js';
 import { type BucketNodes, readWhole, withTurningNodes } from '../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';
 import { seededRandom } from '../support/random.js';
@@ -146,3 +148,33 @@ it('aborts the uploads of sessions that are over, also if they have finished non
     expect(uploads).toHaveLength(2);
     expect(aborted).toEqual([uploads[0]]);
   }));
+
+it.each([
+  { folder: 'large/', blob: large, isRebuilt: false },
+  { folder: 'log/', blob: named(random.bytes(100)), isRebuilt: false },
+  { folder: 'log/', blob: named(random.bytes(100)), isRebuilt: true },
+])('keeps a standalone blob lost from $folder standalone when a part repairs it (rebuild: $isRebuilt)', (row) =>
+  withTurningNodes(async (nodes) => {
+    const { bytes, digest } = row.blob;
+    const { hash, size } = digest;
+    const part = named(random.bytes(size));
+    const [one, other] = [await nodes.start(maintained), await nodes.start(maintained)];
+    await one.write(bytes);
+    await one.write(part.bytes, { part: true });
+    for (const name of below(nodes, row.folder)) nodes.objects.delete(name);
+    await other.scrub({});
+    expect(other.damagedCount).toBe(2);
+    await other.write(part.bytes, { part: true });
+    if (row.isRebuilt) {
+      const record = packedBlobRecord(hash, bytes, true);
+      nodes.leave(logName('gone', '1', 0), [{ entry: { kind: 'packed', hash, size, part: true }, record }]);
+      await other.rebuild();
+    } else {
+      await other.write(bytes, { part: true });
+    }
+    for (const store of [one, other, await nodes.start()]) {
+      expect(await store.list({ partsOnly: true, limit: 10 })).toEqual([part.digest]);
+      await readWhole(store, digest);
+    }
+  }),
+);

@@ -77,6 +77,20 @@ it.each([true, undefined] as const)(
   },
 );
 
+it.each([
+  { standalone: 'b', part: 'c' },
+  { standalone: 'c', part: 'b' },
+])(
+  'a missing copy is standalone if that on $standalone is, and that on $part is a part',
+  async ({ standalone, part }) => {
+    const mend = await openCluster();
+    await storeOf(standalone).write(bytes);
+    await storeOf(part).write(bytes, { part: true });
+    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 1 });
+    expect((await isKept())[0]).toBe(true);
+  },
+);
+
 it('a blob is lost when no copy is whole', async () => {
   const mend = await openCluster();
   await storeOf('b').write(bytes);
