@@ -241,9 +241,14 @@ export class BucketStore implements BlobStore {
     return this.#parts.cache.reads;
   }
 
-  /** Throws `failed_precondition` while the metadata is known to have forgotten something. */
+  /** The metadata is known to have forgotten something. */
+  get isForgetful(): boolean {
+    return this.difference.forgotten > 0 || this.isSuperseded;
+  }
+
+  /** Throws `failed_precondition` while the store `isForgetful`. */
   refuseForgetful(): void {
-    if (this.difference.forgotten === 0 && !this.isSuperseded) return;
+    if (!this.isForgetful) return;
     const message = 'the metadata has forgotten some of what is in the bucket: run `cairn rebuild` first';
     throw new CairnError('failed_precondition', message);
   }

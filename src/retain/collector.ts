@@ -10,10 +10,11 @@ import type { BackgroundTime } from '../base/background-time.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../base/digest.js';
-import { CairnError, errorCode } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { Places } from '../base/places.js';
+import { CollectionFailures } from './collection-failures.js';
 import type { MetadataWitness } from './known-metadata.js';
 import { PassedMarks } from './marks.js';
 import { Pace } from './pace.js';
@@ -36,8 +37,10 @@ export interface CollectorParts {
   };
   /** Whether it falls to this server to look at all parts now and then, as it does to one of those that share them. */
   looksAtAll(): boolean;
+  /** The metadata is not trusted, which has its own report. Collections fail until an operator acts. */
+  isSuspended(): boolean;
   readonly onCollected: (collected: Collected) => void;
-  /** Told why a collection in the background failed. The next one tries again. */
+  /** Told why a collection in the background failed, unless the one before it failed in the same way. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -62,12 +65,19 @@ export class Collector {
   readonly #turns = new Places(1);
   /** Of `collectAll`, who wait for their turn or for its end. */
   #callersCount = 0;
+  readonly #failures: CollectionFailures;
   #cancelSoon: (() => void) | undefined;
   #cancelAll = () => {};
   #isClosed = false;
 
   constructor(parts: CollectorParts) {
     this.#parts = parts;
+    this.#failures = new CollectionFailures(parts.clock);
+  }
+
+  /** Why collections in the background keep failing. Undefined after any collection that has succeeded. */
+  get lastingFailure(): Error | undefined {
+    return this.#failures.lasting;
   }
 
   /** From now on all parts are looked at regularly, too. */
@@ -111,7 +121,9 @@ export class Collector {
     try {
       return await this.#turns.run(async () => {
         if (trustMetadata) await this.#parts.witness.trust();
-        return this.#lookAtAll(undefined, signal, onProgress);
+        const collected = await this.#lookAtAll(undefined, signal, onProgress);
+        this.#failures.clear();
+        return collected;
       });
     } finally {
       this.#callersCount--;
@@ -129,12 +141,14 @@ export class Collector {
   async #inBackground(work: () => Promise<Collected>): Promise<void> {
     try {
       await this.#turns.run(work);
+      this.#failures.clear();
     } catch (error) {
       if (this.#isClosed) return;
-      this.#parts.onFailed(error);
-      // Another server does not answer. It will, or all will soon know that it is away.
-      const isPassing = ['unavailable', 'timeout'].includes(errorCode(error));
-      if (isPassing) this.#lookSoon(limits.collectionRetryMilliseconds);
+      if (!this.#failures.isRepeat(error as Error)) this.#parts.onFailed(error);
+      if (this.#parts.isSuspended()) return this.#failures.clear();
+      this.#failures.add(error as Error);
+      // The work that has failed is still due, so a retry that succeeds shows that the cause is gone.
+      this.#lookSoon(limits.collectionRetryMilliseconds);
     }
   }
 

@@ -17,7 +17,7 @@ export interface CheckedTablesParts {
 export class CheckedTables {
   readonly #parts: CheckedTablesParts;
   /** When each table was last found whole, by path. */
-  #checkedAt: ReadonlyMap<string, number> = new Map();
+  #checkedAt = new Map<string, number>();
 
   constructor(parts: CheckedTablesParts) {
     this.#parts = parts;
@@ -33,6 +33,8 @@ export class CheckedTables {
         const isDue = clock.monotonic() - last >= limits.tableCheckMilliseconds;
         if (isDue) {
           await this.#refuse(path);
+          // A retry after a damaged table does not read this one again.
+          this.#checkedAt.set(path, clock.monotonic());
           await rest();
         }
         checkedAt.set(path, isDue ? clock.monotonic() : last);

@@ -30,6 +30,7 @@ export interface CollectorComposition {
   readonly knownMetadata: KnownMetadataPlace | undefined;
   /** Whether it falls to this server to look at all parts now and then. */
   looksAtAll(): boolean;
+  readonly isSuspended: CollectorParts['isSuspended'];
 }
 
 /** For a store that was handed in, and ends with the process. */

@@ -22,7 +22,7 @@ import { type CollectorComposition, composeCollector, composeMetadataGuard } fro
 import type { Copies } from './compose-copies.js';
 import { dataKinds } from './data-kinds.js';
 import type { HealthMonitor } from './health/health-monitor.js';
-import { metadataTrustCheck, unclassifiedCheck } from './health/retention-checks.js';
+import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from './health/retention-checks.js';
 import { type Cache, type CacheParts, evictedBucket, promising } from './open-cache.js';
 import type { SharedNumbers } from './share-with-worker.js';
 
@@ -112,7 +112,9 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
     closers.add(() => cache.close());
     parts.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
-  const collector = composeCollector({ ...parts, store: blobs, retaining }, guard);
+  const isSuspended = () => guard.refusal !== undefined || (own instanceof BucketStore && own.isForgetful);
+  const collector = composeCollector({ ...parts, store: blobs, retaining, isSuspended }, guard);
+  parts.monitor.add(collectionCheck(collector));
   closers.add(() => collector.close());
   return {
     retaining,

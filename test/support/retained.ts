@@ -97,6 +97,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   const collector: Collector = new Collector({
     ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), witness },
     looksAtAll: () => true,
+    isSuspended: () => witness.refusal !== undefined,
     onCollected: () => {},
     onFailed: () => {},
     ...told,

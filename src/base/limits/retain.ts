@@ -7,8 +7,10 @@ const hour = 60 * minute;
 export const retainLimits = {
   /** Time from the end of a need until its parts are looked at: others that end soon after are looked at together. */
   collectionDelayMilliseconds: 2 * second,
-  /** Pause after a look that failed because another server did not answer. */
+  /** Pause after a collection that has failed. */
   collectionRetryMilliseconds: 15 * second,
+  /** Collections that fail for this long are reported, also if the cause is of a kind that usually passes. */
+  collectionOutageMilliseconds: 10 * minute,
   /** All parts are looked at so long after the start, when there is less to do than at the start, and then so often. */
   firstCollectionMilliseconds: minute,
   collectionMilliseconds: 24 * hour,

@@ -1,7 +1,8 @@
-// Health checks of what suspends GC and eviction until an operator decides.
+// Health checks of what stops GC and eviction until an operator acts.
 
 import type { CairnError } from '../../base/errors.js';
 import type { UnclassifiedBlobs } from '../../reference/unclassified-blobs.js';
+import type { Collector } from '../../retain/collector.js';
 import type { Evictor } from '../../retain/evictor.js';
 import type { HealthCheck } from './health-monitor.js';
 
@@ -15,6 +16,19 @@ export function metadataTrustCheck(distrust: () => Promise<CairnError | undefine
       const advice =
         'put the right metadata back if it exists; then run `cairn gc --trust-metadata` against this node, which deletes what the metadata does not name';
       return [{ code: 'metadata_distrusted', state: 'degraded', message, advice }];
+    },
+  };
+}
+
+export function collectionCheck(collector: Pick<Collector, 'lastingFailure'>): HealthCheck {
+  return {
+    part: 'gc',
+    read() {
+      const failure = collector.lastingFailure;
+      if (failure === undefined) return [];
+      const message = `garbage collection keeps failing, so deleted data still takes space: ${failure.message}`;
+      const advice = 'remove that cause, then run `cairn gc` against this node';
+      return [{ code: 'gc_fails', state: 'degraded', message, advice }];
     },
   };
 }

@@ -1,0 +1,81 @@
+// Garbage collection that keeps failing is reported, and a failure that passes is not.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { expect, it } from 'vitest';
+import { BackgroundTime } from '../../../src/base/background-time.js';
+import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { MemoryStore } from '../../../src/cas/memory-store.js';
+import { Collector } from '../../../src/retain/collector.js';
+import { collectionCheck } from '../../../src/server/health/retention-checks.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+const reported = [{ code: 'gc_fails', state: 'degraded', message: expect.stringContaining('the cause') }];
+
+function openCollector() {
+  const clock = new ManualClock();
+  const state = { code: undefined as ErrorCode | undefined, isSuspended: false, loggedCount: 0 };
+  const collector = new Collector({
+    ...{ clock, background: new BackgroundTime(clock), store: new MemoryStore(), retaining: { sweep: async () => [] } },
+    witness: {
+      async trust() {},
+      async check() {
+        if (state.code !== undefined) throw new CairnError(state.code, 'the cause');
+      },
+    },
+    looksAtAll: () => true,
+    isSuspended: () => state.isSuspended,
+    onCollected() {},
+    onFailed: () => state.loggedCount++,
+  });
+  collector.letGo({ mark: async () => true });
+  /** Lets the next collection in the background fail with this code, or succeed. Returns what the check finds then. */
+  const attempt = async (code: ErrorCode | undefined, after: number = limits.collectionRetryMilliseconds) => {
+    state.code = code;
+    clock.advance(after);
+    for (let turns = 0; turns < 10; turns++) await nextTurn();
+    return collectionCheck(collector).read(true);
+  };
+  return { collector, state, attempt };
+}
+
+it.each(['failed_precondition', 'corrupt'] as const)('reports %s from its retry until a success', async (code) => {
+  const { attempt, state } = openCollector();
+  expect(await attempt(code)).toEqual([]);
+  for (const next of [code, 'unavailable', code] as const) expect(await attempt(next)).toMatchObject(reported);
+  expect(state.loggedCount).toBe(1);
+  expect(await attempt(undefined)).toEqual([]);
+});
+
+it('ends the condition when a collection that was asked for succeeds', async () => {
+  const { attempt, state, collector } = openCollector();
+  await attempt('corrupt');
+  await attempt('corrupt');
+  await expect(collector.collectAll()).rejects.toMatchObject({ code: 'corrupt' });
+  expect(collectionCheck(collector).read(true)).toMatchObject(reported);
+  state.code = undefined;
+  await collector.collectAll();
+  expect(collectionCheck(collector).read(true)).toEqual([]);
+});
+
+it('reports nothing of failures that pass', async () => {
+  const { attempt } = openCollector();
+  for (const code of ['unavailable', 'timeout', 'corrupt', 'unavailable', 'corrupt', 'no_space', undefined] as const) {
+    expect(await attempt(code)).toEqual([]);
+  }
+});
+
+it('reports a node that does not respond for long', async () => {
+  const { attempt } = openCollector();
+  await attempt('unavailable');
+  expect(await attempt('unavailable', limits.collectionOutageMilliseconds)).toMatchObject(reported);
+  expect(await attempt(undefined)).toEqual([]);
+});
+
+it('leaves metadata that is not trusted to its own condition', async () => {
+  const { attempt, state } = openCollector();
+  await attempt('corrupt');
+  expect(await attempt('corrupt')).toMatchObject(reported);
+  state.isSuspended = true;
+  for (let i = 0; i < 3; i++) expect(await attempt('failed_precondition')).toEqual([]);
+});
