@@ -24,7 +24,18 @@ const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/)/.test(path);
 const transportErrorRooms = ['api', 'client'];
 const clockAndRandom = ['src/base/clock.ts', 'src/base/random.ts'];
 /** Folders of test/ whose tests follow a theme instead of one source file. */
-const themedTestFolders = ['ci', 'clients', 'conformance', 'e2e', 'fault', 'fuzz', 'server', 'sim', 'support'];
+const themedTestFolders = [
+  'ci',
+  'clients',
+  'conformance',
+  'e2e',
+  'fault',
+  'fuzz',
+  'operator',
+  'server',
+  'sim',
+  'support',
+];
 /** Tests of a whole room from outside: all its parts together, or several implementations against one list of answers. */
 const roomWideTests = [
   'test/api/rpc/buf-curl.system.test.ts',

@@ -158,14 +158,16 @@ function show({ output, json }: CommandContext, members: readonly Member[]): voi
 }
 
 async function recover({ output, json, note }: CommandContext, data: string, yes: boolean): Promise<void> {
+  // Loaded here, because it loads the server.
+  const { recoverGroup, lastRaftEntry } = await loadServer(() => import('../server/recover-group.js'));
   if (!yes) {
+    const { term, index } = await lastRaftEntry(data);
     throw new CairnError(
       'failed_precondition',
-      'members that come back later are refused, and what only they had is lost: say --yes if there is no other way',
+      `this node's log ends at term ${term}, index ${index}; of several nodes, choose the one with the highest term, then index. ` +
+        'Members that come back later are refused, and what only they had is lost: say --yes if there is no other way',
     );
   }
-  // Loaded here, because it loads the server.
-  const { recoverGroup } = await loadServer(() => import('../server/recover-group.js'));
   const { self, lost, index } = await recoverGroup(data);
   const names = lost.map(({ name }) => name);
   output.line(

@@ -15,7 +15,7 @@ interface ScrubFlags {
 export function addScrubCommand(program: Command): void {
   addSharedOptions(program.command('scrub'))
     .description(
-      'say since when all blobs have been checked, and which are damaged; the server reads old ones by itself',
+      'say since when all blobs of one server have been checked, and which are damaged; the server reads old ones by itself',
     )
     .option('--now', 'have all blobs read and checked now, as fast as the disk can')
     .action((flags: ScrubFlags, command: Command) => runCommand(command, (context) => scrub(context, flags)));
@@ -65,7 +65,10 @@ function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubSta
       : `all blobs have been checked since ${formatTime(checkedSince)}`,
   ];
   if (damaged > 0) {
-    lines.push(`${count(damaged, 'blob is', 'blobs are')} damaged, and missing until the same bytes are stored again`);
+    lines.push(`${count(damaged, 'blob is', 'blobs are')} damaged on this server`);
+    lines.push(
+      'a cluster repairs that from other replicas; otherwise store the bytes again, or run: cairn restore PLACE DIGEST',
+    );
   }
   if (unreadable > 0) {
     lines.push(`${count(unreadable, 'blob', 'blobs')} could not be read: the server's log says which, and why`);

@@ -8,6 +8,7 @@
 import { assert } from '../base/errors.js';
 import { applyConfigChange, type ConfigChange, encodeConfigChange } from './config-change.js';
 import { isJoint } from './configuration.js';
+import { contradicts } from './contradiction.js';
 import { answerVote, campaign, hasLeaderLease, refuseVote, takeVote, tickElection } from './election.js';
 import type { Entry, EntryKind, GroupState, HardState } from './entry.js';
 import { takeEntries, takeHeartbeat, takeSnapshot, wantsSnapshot } from './follower.js';
@@ -290,6 +291,11 @@ export class RaftCore {
   /** Hands leadership over within an election timeout, or not at all. Returns false if this node does not lead or `to` cannot. */
   transferLeadership(to: NodeId): boolean {
     return this.#state.role.name === 'leader' && transferLeadership(this.#state, this.#state.role, to);
+  }
+
+  /** Whether the message shows that the group has lost committed entries. The host must then stop, and not `step` it. */
+  contradicts(message: Message): boolean {
+    return contradicts(this.#state, message);
   }
 
   /** Whether an offered snapshot is worth fetching. */

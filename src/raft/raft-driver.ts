@@ -3,7 +3,7 @@
 // calls `tick`. The order matters: a batch is written before any message that promises it is sent (the core ensures that), a
 // snapshot is installed before the log refers to it, and entries are forgotten only when the state they made is durable.
 
-import type { CairnError } from '../base/errors.js';
+import { CairnError } from '../base/errors.js';
 import type { ConfigChange } from './config-change.js';
 import type { ProposalOutcome, RaftDriverParts, ReadOutcomeKind } from './driver-parts.js';
 import type { Message, SnapshotOffer } from './message.js';
@@ -60,6 +60,11 @@ export class RaftDriver<Result, Fetched> {
   /** A message from another node. */
   receive(message: Message): void {
     if (this.#isStopped) return;
+    if (this.#core.contradicts(message)) {
+      const subject = { kind: 'node', id: String(message.from) } as const;
+      this.#fail(new CairnError('conflict', 'the leader lacks committed entries', { subject }));
+      return;
+    }
     if (message.type === 'snapshot' && this.#core.wantsSnapshot(message)) this.#fetch(message);
     else this.#core.step(message);
     this.#advanceSoon();

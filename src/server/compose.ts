@@ -50,7 +50,7 @@ export interface ComposeParts {
   workerDeaths(): number;
   /** By the monotonic clock. */
   lastWorkerDeathAt(): number | undefined;
-  /** Told which peers the start waits for. */
+  /** Told which peers the server waits for. */
   onWaiting(peers: readonly string[]): void;
 }
 
@@ -76,9 +76,13 @@ export async function compose(parts: ComposeParts): Promise<Composition> {
 }
 
 async function composeWith(parts: ComposeParts, closers: Closers): Promise<Composition> {
-  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt, onWaiting } = parts;
+  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = parts;
   const common = { config, logger, clock, random, tracer };
   const serving = new ServingState();
+  const onWaiting = (peers: readonly string[]) => {
+    serving.awaited = peers;
+    parts.onWaiting(peers);
+  };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);

@@ -66,7 +66,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
     }
     const metadata = await openMetadata({
       ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
-      setReadOnly: (reason) => setReadOnly('metadata', reason),
+      setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     closers.add(() => metadata.close());
     if (await areBlobsOnNodes(metadata.kv)) {

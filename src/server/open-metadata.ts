@@ -34,7 +34,7 @@ export interface MetadataParts {
   /** Frees some space on the disk of the data directory, for writes that cannot wait. */
   readonly makeRoom?: (() => Promise<void>) | undefined;
   /** Told why the metadata on this machine takes no writes, and without a reason when it takes them again. */
-  readonly setReadOnly?: ((reason: ErrorCode | undefined) => void) | undefined;
+  readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
   /** Told repeatedly which peers a Raft group waits for, and of none at the end. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
 }
@@ -74,7 +74,11 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
           config,
           logger,
           { clock, makeRoom },
-          { onFailed: () => setReadOnly('storage'), onWaiting: parts.onWaiting },
+          {
+            onFailed: (failure) =>
+              failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage'),
+            onWaiting: parts.onWaiting,
+          },
         )
       : await openLocal(config, { clock, makeRoom, onTrouble });
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>

@@ -24,7 +24,7 @@ export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'cl
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
   /** Told why a part takes no writes, and without a reason when it takes them again. */
-  setReadOnly(part: string, reason: ErrorCode | undefined): void;
+  setReadOnly(part: string, reason: ErrorCode | undefined, message?: string): void;
   readonly onWaiting?: MetadataParts['onWaiting'];
 }
 
@@ -76,7 +76,7 @@ async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => In
     const metadata = await openMetadata({
       ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
       makeRoom: store instanceof LocalStore ? () => store.makeRoom() : undefined,
-      setReadOnly: (reason) => setReadOnly('metadata', reason),
+      setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     await refuseWithoutBucket(metadata.kv).catch(async (error) => {
       await metadata.close();

@@ -15,13 +15,19 @@ export interface RaftThread {
   readonly members: Members;
 }
 
+/** `conflict` if the logs of two members have diverged. Other codes tell of this node's disk. */
+interface RaftFailure {
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
 export interface RaftThreadParts {
   readonly data: RaftWorkerData;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'info' | 'warn' | 'fatal'>;
   /** Frees some space on the disk of the data directory, for writes that cannot wait. */
   readonly makeRoom?: (() => Promise<void>) | undefined;
   /** Called once, when the node takes no more writes, or its thread has ended without being asked to. */
-  readonly onFailed: () => void;
+  readonly onFailed: (failure?: RaftFailure) => void;
   /** As in `RaftNodeParts`. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** The module that the thread runs; a node of a group unless it is given. */
@@ -39,8 +45,8 @@ export async function startRaftThread({
 }: RaftThreadParts): Promise<RaftThread> {
   const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
   let hasFailed = false;
-  const fail = () => {
-    if (!hasFailed) onFailed();
+  const fail = (failure?: RaftFailure) => {
+    if (!hasFailed) onFailed(failure);
     hasFailed = true;
   };
   const link = new ThreadLink(worker, {
@@ -48,9 +54,9 @@ export async function startRaftThread({
       logger[level](fields, message),
     makeRoom: () => makeRoom?.(),
     waiting: (peers: readonly string[]) => onWaiting?.(peers),
-    failed(failure: { code: ErrorCode; message: string }) {
-      logger.fatal(failure, 'the metadata of this node has failed: restart it when its disk is well');
-      fail();
+    failed(failure: RaftFailure) {
+      logger.fatal(failure, 'the metadata of this node has failed: `cairn status` says what helps');
+      fail(failure);
     },
   });
   let closing: Promise<void> | undefined;

@@ -7,13 +7,22 @@ import { CairnError } from '../base/errors.js';
 import { systemRandom } from '../base/random.js';
 import { forgetNodeTxn } from '../cluster/node-rows.js';
 import { nodeFileSystem, privateFileSystem } from '../log/node-file-system.js';
-import { type Recovered, recoverAlone } from '../meta/raft/recover-alone.js';
+import { lastEntryOf, type Recovered, type RecoverParts, recoverAlone } from '../meta/raft/recover-alone.js';
 import { serverConfig } from './config.js';
 import { openDataDirectory } from './data-directory.js';
 import { createLogger } from './logger.js';
 
 /** `failed_precondition` when a server has it open, `not_found` when it holds no node of a group. */
-export async function recoverGroup(data: string): Promise<Recovered> {
+export function recoverGroup(data: string): Promise<Recovered> {
+  return withStoppedNode(data, (parts) => recoverAlone({ ...parts, txnFor: ({ name }) => forgetNodeTxn(name) }));
+}
+
+/** As `lastEntryOf`. Fails as `recoverGroup` does. */
+export function lastRaftEntry(data: string): ReturnType<typeof lastEntryOf> {
+  return withStoppedNode(data, lastEntryOf);
+}
+
+async function withStoppedNode<T>(data: string, work: (parts: RecoverParts) => Promise<T>): Promise<T> {
   if (!(await nodeFileSystem.list(data)).includes('raft')) {
     throw new CairnError('not_found', `${data} holds no node of a raft group`);
   }
@@ -22,13 +31,7 @@ export async function recoverGroup(data: string): Promise<Recovered> {
   // The store is opened for the sake of its lock, which a running server would hold.
   const store = await openDataDirectory({ config, ...parts });
   try {
-    const directory = join(data, 'raft');
-    return await recoverAlone({
-      ...parts,
-      fs: privateFileSystem,
-      directory,
-      txnFor: ({ name }) => forgetNodeTxn(name),
-    });
+    return await work({ ...parts, fs: privateFileSystem, directory: join(data, 'raft') });
   } finally {
     await store.close();
   }

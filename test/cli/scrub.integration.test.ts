@@ -49,7 +49,7 @@ it('finds damage, says what it hits, and forgets it when it is mended', async ()
   expect(found.stdout).toContain(
     `${digest} damaged at bytes 65536-131071 of 200000; needed by version 1 of the file "film"\n`,
   );
-  expect(found.stdout).toContain('\n1 blob is damaged, and missing until the same bytes are stored again\n');
+  expect(found.stdout).toContain('\n1 blob is damaged on this server\n');
   expect(server.stderr()).toContain('block 1 has a wrong checksum');
   const json = JSON.parse((await run(['scrub', '--json'])).stdout);
   expect(json.damaged).toEqual([

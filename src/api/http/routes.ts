@@ -12,7 +12,11 @@ import { deleteBlob, postBlob, putBlob, type WriteBlobParts } from './write-blob
 export interface RoutesParts extends ReadSliceParts, ServeTreeParts, WriteBlobParts {
   readonly metrics: Metrics;
   /** What /healthz says. */
-  readonly serving: { readonly status: ServingStatus; readonly reason?: string | undefined };
+  readonly serving: {
+    readonly status: ServingStatus;
+    readonly reason?: string | undefined;
+    readonly awaited?: readonly string[];
+  };
 }
 
 export function routes(parts: RoutesParts): Route[] {
@@ -53,8 +57,10 @@ export function routes(parts: RoutesParts): Route[] {
         GET: {
           need: 'public',
           handle() {
-            const { status, reason } = serving;
-            const body = status === 'read_only' ? { status, reason } : { status };
+            const { status, reason, awaited = [] } = serving;
+            // Without a quorum no account can be checked, so this is all that an operator can learn.
+            const waiting = awaited.length > 0 && { waiting_for: awaited };
+            const body = status === 'read_only' ? { status, reason, ...waiting } : { status };
             return jsonAnswer(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
           },
         },

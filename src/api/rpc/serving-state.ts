@@ -6,6 +6,8 @@ import { setMaxListeners } from 'node:events';
 export type ServingStatus = 'serving' | 'read_only' | 'draining';
 
 export class ServingState {
+  /** The Raft peers that do not respond, while this server knows no leader. */
+  awaited: readonly string[] = [];
   #isDraining = false;
   /** The codes of the conditions that refuse writes, by their source. */
   readonly #reasons = new Map<string, string>();

@@ -37,6 +37,8 @@ export const raftLimits = {
   raftHeartbeatTicks: 2,
   /** Ticks without a leader after which a node reports that it may miss changes: elections take fewer. */
   raftCutOffTicks: 60,
+  /** A node without a leader names the voters that it has not heard for this long, which is longer than an election timeout. */
+  raftSilentPeerMilliseconds: 2500,
   /** Ticks after which an unanswered proposal or read is given up, and after which a read asks the leader again. */
   raftRequestTicks: 200,
   raftReadRetryTicks: 10,

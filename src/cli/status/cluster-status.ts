@@ -10,8 +10,33 @@ import { count, formatBytes, formatPath } from '../command/format.js';
 import { escapeControls } from '../terminal/escape-controls.js';
 import { conditionLines } from './problems.js';
 
-export async function clusterStatus({ client, signal, output, json, endWith }: CommandContext): Promise<void> {
-  const info = await (await client.cluster()).info(signal);
+const silence = 'the server gives no report, as one with accounts and without a quorum does: `cairn status` says why';
+
+/** Undefined if the server takes too long. The client's own retries would keep the operator waiting for minutes. */
+async function inTime<T>(
+  { clock, signal }: CommandContext,
+  call: (signal: AbortSignal) => Promise<T>,
+): Promise<T | undefined> {
+  const timeout = new AbortController();
+  const abort = () => timeout.abort();
+  const cancel = clock.after(limits.statusMillisecondsMax, abort);
+  signal.addEventListener('abort', abort);
+  try {
+    return await call(timeout.signal);
+  } catch (error) {
+    if (timeout.signal.aborted && !signal.aborted) return undefined;
+    throw error;
+  } finally {
+    cancel();
+    signal.removeEventListener('abort', abort);
+  }
+}
+
+export async function clusterStatus(context: CommandContext): Promise<void> {
+  const { client, output, json, endWith } = context;
+  const cluster = await client.cluster();
+  const info = await inTime(context, (signal) => cluster.info(signal));
+  if (info === undefined) throw new CairnError('timeout', silence);
   const lines = json ? [JSON.stringify(info)] : [summary(info), ...conditionLines(info.health?.conditions ?? [], true)];
   for (const line of lines) output.line(line);
   if (!info.isHealthy) endWith(exitCodes.unwell);
@@ -41,8 +66,9 @@ export async function okToStop(
   const { client, clock, signal, output, json, endWith } = context;
   const cluster = await client.cluster();
   const deadline = clock.monotonic() + waitMilliseconds;
-  const check = () =>
-    cluster.checkStop(nodeId, signal).catch((cause: unknown) => {
+  const check = async () => (await ask()) ?? { nodeId: nodeId ?? 'the server', obstacles: [silence] };
+  const ask = () =>
+    inTime(context, (timeout) => cluster.checkStop(nodeId, timeout)).catch((cause: unknown) => {
       if (errorCode(cause) !== 'unimplemented') throw cause;
       const message = 'this server is too old to tell: name a node that runs 0.3.0 or later with --server';
       throw new CairnError('unimplemented', message, { cause });

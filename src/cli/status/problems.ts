@@ -33,14 +33,14 @@ function ofReadiness({ status, reason = status, waiting_for: peers = [] }: Readi
   const failing = { part: 'server', code: reason, state: 'failing' } as const;
   if (status === 'serving') return [];
   if (status === 'draining') return [{ ...failing, message: 'the server is stopping', advice: 'start it again' }];
-  if (status === 'read_only') {
-    return [
-      { ...failing, message: `the server refuses writes (${reason})`, advice: `see ${reason} in docs/HEALTH.md` },
-    ];
+  const what = status === 'starting' ? 'the server is starting' : `the server is not ready (${reason})`;
+  if (peers.length === 0) {
+    const advice =
+      status === 'starting' ? 'wait, or read its log' : `read its log, and see ${reason} in docs/HEALTH.md`;
+    return [{ ...failing, message: what, advice }];
   }
-  if (peers.length === 0) return [{ ...failing, message: 'the server is starting', advice: 'wait, or read its log' }];
   const advice = 'start them; if a majority is lost for good, see docs/FAILURES.md';
-  return [{ ...failing, message: `the server is starting, and waits for ${peers.join(', ')}`, advice }];
+  return [{ ...failing, message: `${what}, and waits for ${peers.join(', ')}`, advice }];
 }
 
 /** The errors that a caller sees if the server is there, but waits for something itself. */

@@ -34,7 +34,7 @@ export interface Readiness {
   readonly status: (typeof readinessStatuses)[number];
   /** Why it is `read_only`: the code of a condition. */
   readonly reason?: string;
-  /** The peers that it waits for while it is `starting`. */
+  /** The peers that it waits for, while it knows no leader. */
   readonly waiting_for?: readonly string[];
 }
 

@@ -62,7 +62,7 @@ export interface RaftNodeParts {
   readonly logger: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
   /** Frees some disk space for writes that cannot wait. */
   readonly makeRoom?: (() => Promise<void>) | undefined;
-  /** Told every second which peers have not responded, until the node knows a leader for the first time; then told of none. */
+  /** While the node knows no leader, told repeatedly which peers do not respond; afterwards told of none. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** The node has stopped taking part because of `error`. */
   readonly onFailed: (error: CairnError) => void;
@@ -79,8 +79,9 @@ export class RaftNode implements PeerHost {
   readonly #leader: LeaderCalls;
   /** Members that this node has heard of before the group's own state names them. */
   readonly #acquaintances = new Map<NodeId, Member>();
-  /** The senders of messages since the last call of `onWaiting`; undefined after the last call. */
-  #heard: Set<NodeId> | undefined = new Set();
+  /** The senders of messages since the last `#reportWaiting`. */
+  readonly #heard = new Set<NodeId>();
+  #isWaiting = false;
   #links!: PeerLinks;
   #listener!: PeerListener;
   #log: RaftLogStore | undefined;
@@ -225,18 +226,31 @@ export class RaftNode implements PeerHost {
   }
 
   #reportWaiting(): void {
-    const { options, clock, onWaiting } = this.#parts;
-    if (this.#closing.signal.aborted || (this.#driver?.leader ?? nobody) !== nobody) {
-      this.#heard = undefined;
-      onWaiting?.([]);
-      return;
-    }
+    const { clock, onWaiting } = this.#parts;
+    if (this.#closing.signal.aborted) return;
+    const awaited = (this.#driver?.leader ?? nobody) === nobody ? this.#silentPeers() : [];
+    if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
+    this.#isWaiting = awaited.length > 0;
+    this.#heard.clear();
+    clock.after(limits.raftSilentPeerMilliseconds, () => this.#reportWaiting());
+  }
+
+  #silentPeers(): string[] {
     const voters = this.group?.members.filter(({ id }) => this.group!.configuration.voters.includes(id)) ?? [];
-    const silent = voters.filter(({ id }) => id !== this.self.id && !this.#heard!.has(id)).map(({ name }) => name);
+    if (voters.length > 0) {
+      return voters.filter(({ id }) => id !== this.self.id && !this.#heard.has(id)).map(({ name }) => name);
+    }
     const unmet = this.founders.names.filter((name) => !this.founders.members.some((met) => met.name === name));
-    onWaiting?.(voters.length > 0 ? silent : [...unmet, ...options.join]);
-    this.#heard!.clear();
-    clock.after(limits.healthCheckMilliseconds, () => this.#reportWaiting());
+    return [...unmet, ...this.#parts.options.join];
+  }
+
+  #divergence({ subject }: CairnError): CairnError {
+    const other = this.group?.members.find(({ id }) => String(id) === subject?.id)?.name ?? 'another member';
+    const what =
+      this.status().role === 'leader'
+        ? `${other} has acknowledged changes that this node lacks`
+        : `the leader ${other} lacks acknowledged changes that this node has`;
+    return new CairnError('conflict', `the metadata has diverged, as after old directories were put back: ${what}`);
   }
 
   get secretPath(): string {
@@ -296,7 +310,8 @@ export class RaftNode implements PeerHost {
         },
         stateMachine: machine,
         soon: (callback) => void setImmediate(callback),
-        onFailed: (error) => {
+        onFailed: (failure) => {
+          const error = failure.code === 'conflict' ? this.#divergence(failure) : failure;
           logger.warn({ err: error }, 'this node takes no more part in its group');
           onFailed(error);
         },
@@ -378,7 +393,7 @@ export class RaftNode implements PeerHost {
 
   receive(message: Message): void {
     this.#links.heard(message.from);
-    this.#heard?.add(message.from);
+    this.#heard.add(message.from);
     this.#driver?.receive(message);
   }
 

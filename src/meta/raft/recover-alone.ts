@@ -35,6 +35,20 @@ export interface Recovered {
   readonly index: number;
 }
 
+/** The end of a stopped node's log. The node with the highest term, and then the highest index, has the newest metadata. */
+export async function lastEntryOf({
+  directory,
+  fs,
+  clock,
+  random,
+}: RecoverParts): Promise<{ term: number; index: number }> {
+  const { store, stored } = await RaftLogStore.open({ fs, directory: join(directory, 'log'), random, clock });
+  await store.close();
+  if (stored === undefined) throw new CairnError('corrupt', 'the node has lost its log');
+  const { term, index } = stored.entries.at(-1) ?? stored.base;
+  return { term, index };
+}
+
 /** Throws `not_found` if the directory holds no node of a group. May be called again after a failure. */
 export async function recoverAlone(parts: RecoverParts): Promise<Recovered> {
   const { directory, fs, clock, random, txnFor } = parts;

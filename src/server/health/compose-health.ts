@@ -17,7 +17,7 @@ import type { Cache } from '../open-cache.js';
 import type { OpenedMetadata } from '../open-metadata.js';
 import { ClusterHealth } from './cluster-health.js';
 import type { HealthMonitor } from './health-monitor.js';
-import { etcdCheck, quorumCheck } from './metadata-checks.js';
+import { diverged, etcdCheck, quorumCheck } from './metadata-checks.js';
 import { cacheCheck, comparisonCheck, diskFailure, diskSpaceCheck, scrubCheck, serverCheck } from './node-checks.js';
 import { bucketInventoryCheck } from './watched-bucket.js';
 
@@ -50,7 +50,7 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
   if (scrub !== undefined)
     monitor.add(scrubCheck({ clock, isInBucket: isOnBucket, isReplicated, state: () => scrub.scrubber.state }));
   if (isOnBucket) monitor.add(bucketInventoryCheck(own));
-  if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows));
+  if (config.meta !== 'level') monitor.add(quorumCheck(config.meta, rows, deps.serving));
   if (config.meta === 'etcd') monitor.add(etcdCheck(kv, rows, await ensureClusterId(kv, deps.random)));
   return new ClusterHealth({
     ...{ nodeId: config.nodeId, monitor, clock, rows, nodes, members, isOnBucket },
@@ -60,11 +60,13 @@ export async function composeHealth(deps: HealthDeps): Promise<ClusterHealth> {
 }
 
 /** The callback through which the local store and the local metadata announce that they refuse writes, and take them again. */
-export function diskReporter(monitor: HealthMonitor): (source: string, reason: ErrorCode | undefined) => void {
+export function diskReporter(
+  monitor: HealthMonitor,
+): (source: string, reason: ErrorCode | undefined, message?: string) => void {
   const reporters = new Map([['metadata', monitor.reporter('metadata')]]);
-  return (source, reason) => {
+  return (source, reason, message = '') => {
     const report = reporters.get(source) ?? monitor.reporter('disk');
     reporters.set(source, report);
-    report(reason === undefined ? [] : [diskFailure(reason)]);
+    report(reason === undefined ? [] : [reason === 'conflict' ? diverged(message) : diskFailure(reason)]);
   };
 }

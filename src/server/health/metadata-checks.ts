@@ -1,5 +1,6 @@
 // Health checks of metadata that several servers share: a Raft group or etcd, and this node's registration there.
 
+import type { ServingState } from '../../api/rpc/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -26,12 +27,29 @@ const etcdUnreachable: Finding = {
   advice: 'start or reconnect the members of etcd until a majority runs',
 };
 
+/** For a Raft member that has stopped because its log and another member's have different committed entries. */
+export function diverged(message: string): Finding {
+  const advice =
+    'stop all nodes, and replace none. Run `cairn cluster recover --data DIR --yes` on the one whose directory is no old copy, ' +
+    'and let the others join it with empty directories';
+  return { ...refusal, code: 'metadata_diverged', message, advice };
+}
+
 /** The watch of the cluster's rows ends when this node is cut off, so this check costs no request. */
-export function quorumCheck(engine: 'raft' | 'etcd', rows: Pick<FollowedRows, 'isCurrent'>): HealthCheck {
+export function quorumCheck(
+  engine: 'raft' | 'etcd',
+  rows: Pick<FollowedRows, 'isCurrent'>,
+  serving: Pick<ServingState, 'awaited'>,
+): HealthCheck {
   return {
     part: 'metadata',
     everyMilliseconds: limits.healthCheckMilliseconds,
-    read: () => (rows.isCurrent ? [] : [engine === 'raft' ? noLeader : etcdUnreachable]),
+    read() {
+      if (rows.isCurrent) return [];
+      if (engine === 'etcd') return [etcdUnreachable];
+      const silent = serving.awaited.length > 0 ? `; no response from ${serving.awaited.join(', ')}` : '';
+      return [{ ...noLeader, message: noLeader.message + silent }];
+    },
   };
 }
 

@@ -1,9 +1,12 @@
 // What status, the probes and the metrics say of real processes while the metadata or other nodes fail.
 
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { exitCodes } from '../../../src/cli/command/exit-codes.js';
-import { runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { connect } from '../../../src/client/connect.js';
+import { textKey } from '../../../src/meta/keys.js';
+import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
 import { etcdProgram, startEtcd } from '../../support/etcd.js';
 import { withDirectory } from '../../support/local-store.js';
 import { RaftProcesses } from '../../support/raft-processes.js';
@@ -43,7 +46,12 @@ it('reports dead nodes at once, a lost quorum, and the peers that a starting nod
       await group.kill('master-2');
       await expect
         .poll(() => probe(`${server}/healthz`))
-        .toEqual({ http: 503, status: 'read_only', reason: 'no_leader' });
+        .toEqual({
+          http: 503,
+          status: 'read_only',
+          reason: 'no_leader',
+          waiting_for: expect.arrayContaining(['master-2', 'master-3']),
+        });
       expect(await probe(`${server}/livez`)).toEqual({ http: 200, status: 'alive' });
       expect(await problemsAt(server)).toEqual(expect.arrayContaining(['no_leader master-1', 'cut_off']));
       expect((await cluster('status')).stdout).toMatch(/^\S+ is failing: 3 nodes\n/);
@@ -61,6 +69,63 @@ it('reports dead nodes at once, a lost quorum, and the peers that a starting nod
       expect((await runCairn(['status'], { server })).stdout).toMatch(/waits for master-[23], master-[23]\n/);
       await Promise.all([starting, group.start('master-2'), group.start('master-3')]);
       await expect.poll(() => problemsAt(server)).toEqual([]);
+    } finally {
+      await group.stop();
+    }
+  }));
+
+it('reports that two old directories have elected a leader, and recovers from the third node', () =>
+  withDirectory(async (directory) => {
+    const group = await RaftProcesses.start(directory, 3);
+    const [whole, ...restored] = group.names as [string, string, string];
+    const startAll = (names: readonly string[]) => Promise.all(names.map((name) => group.start(name)));
+    try {
+      await group.stop();
+      for (const name of restored) await cp(join(directory, name), join(directory, `${name}.old`), { recursive: true });
+      await startAll(group.names);
+      const kv = connect(group.urlOf(whole)!);
+      const metadata = await kv.metadata();
+      for (let i = 0; i < 300; i++)
+        await metadata.txn({ success: [{ kind: 'put', key: textKey('new'), value: textKey(`${i}`) }] });
+      kv.close();
+      await group.stop();
+      for (const name of restored) {
+        await rm(join(directory, name), { recursive: true });
+        await cp(join(directory, `${name}.old`), join(directory, name), { recursive: true });
+      }
+      await startAll(restored);
+      const servers = group.urls;
+      const third = spawnCairn([
+        'serve',
+        '--meta',
+        'raft',
+        '--node-id',
+        whole,
+        '--peer-listen',
+        group.peerAddressOf(whole),
+        '--data',
+        join(directory, whole),
+        '--listen',
+        '127.0.0.1:0',
+        '--workers',
+        '0',
+        '--log-level',
+        'silent',
+      ]);
+      try {
+        await expect
+          .poll(async () => (await Promise.all(servers.map(problemsAt))).flat())
+          .toContainEqual(expect.stringMatching(/^metadata_diverged/));
+      } finally {
+        third.kill('SIGKILL');
+        await finished(third);
+      }
+      await group.stop();
+      const recover = ['cluster', 'recover', '--data', join(directory, whole)];
+      expect((await runCairn(recover)).stderr).toMatch(/log ends at term \d+, index \d{3}/);
+      expect((await runCairn([...recover, '--yes'])).code).toBe(exitCodes.ok);
+      await group.start(whole);
+      expect((await runCairn(['meta', 'get', 'new'], { server: group.urlOf(whole) })).stdout).toContain('299');
     } finally {
       await group.stop();
     }
