@@ -136,6 +136,8 @@ export const raftClusterActions: Actions<RaftCluster> = {
     await takeDown(operator, server);
     await server.wipe();
     await meanwhile(operator);
+    await expect(join(operator, server)).rejects.toThrow('cairn cluster replace');
+    await server.wipe();
     await operator.follow(['node_offline'], /replace/);
     await operator.expectUnwell('only two nodes are left');
     await join(operator, server);

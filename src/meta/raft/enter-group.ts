@@ -5,7 +5,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { joiningGroup } from '../../raft/recovery.js';
 import type { Founders } from './founding.js';
-import { type Group, type Member, refuseNewer } from './group.js';
+import { type Group, type Member, refuseNamesake, refuseNewer } from './group.js';
 import type { Founding } from './kv-state-machine.js';
 import { askForChange, findGroup, meetFounders, type PeerWay } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';
@@ -48,7 +48,14 @@ export async function findPlace({ options, metadata, way, founders, versionMax }
       `${metadata} has metadata from before, which a node that joins cannot bring along: let it join with an empty directory`,
     );
   }
-  const { groupId, clusterVersion } = await findGroup(way, founders, doorsOf(options));
+  let found = await findGroup(way, founders, doorsOf(options));
+  if (found.members.some(({ name, id }) => name === way.self.name && id !== way.self.id)) {
+    // The member that has responded may not have applied a removal yet.
+    await sleep(way.clock, limits.raftSilentPeerMilliseconds, way.signal);
+    found = await findGroup(way, founders, doorsOf(options));
+  }
+  const { groupId, clusterVersion, members } = found;
+  refuseNamesake(members, way.self);
   refuseNewer({ clusterVersion }, options.name, versionMax);
   return { group: { ...joiningGroup, members: [], groupId } };
 }

@@ -61,3 +61,13 @@ export function groupAfter(group: Group, entry: Entry): Group {
   for (const member of decodeMembers(decodeConfigChange(entry.data).context)) known.set(member.id, member);
   return { ...after, members: membersOf(after.configuration).flatMap((id) => known.get(id) ?? []) };
 }
+
+/** `already_exists` if another member has the name. Two voters of one name would need a larger majority than the nodes can give. */
+export function refuseNamesake(members: readonly Member[], { id, name }: Member): void {
+  if (!members.some((member) => member.name === name && member.id !== id)) return;
+  throw new CairnError(
+    'already_exists',
+    `the group has a member ${name} with another data directory: check --data and --node-id. ` +
+      `If that directory is lost, run \`cairn cluster replace ${name}\` first`,
+  );
+}

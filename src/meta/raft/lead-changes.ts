@@ -5,7 +5,7 @@ import { limits } from '../../base/limits.js';
 import type { NodeId } from '../../raft/node-id.js';
 import type { RaftDriver } from '../../raft/raft-driver.js';
 import type { KvOutcome } from '../apply-entries.js';
-import { encodeMembers, type Group, newestVersion, refuseNewer } from './group.js';
+import { encodeMembers, type Group, newestVersion, refuseNamesake, refuseNewer } from './group.js';
 import type { MemberRequest } from './peer-service.js';
 import { noLeader, settled } from './proposal-outcome.js';
 
@@ -22,6 +22,7 @@ export async function leadChangeOfMembers(
     if (kind === 'update' && !group.members.some(({ id }) => id === member.id)) {
       throw new CairnError('not_found', `${member.name} was removed from the group`);
     }
+    if (kind !== 'remove' && !group.members.some(({ id }) => id === member.id)) refuseNamesake(group.members, member);
     if (kind !== 'remove') refuseNewer(group, member.name, versionMax);
     if (kind !== 'voter') continue;
     const match = peers.find(({ id }) => id === member.id)?.match ?? 0;

@@ -31,7 +31,14 @@ export function membersOf(node: RaftNode): Members {
   };
   return {
     list: async () => listed(node.group),
-    remove: async (name) => listed(await node.changeMembers([{ kind: 'remove', member: find(name) }])),
+    async remove(name) {
+      // Release 0.2.0 admitted a second member of a name. The one that lags most has no node behind it.
+      const namesakes = node.group?.members.filter((each) => each.name === name && each.id !== node.self.id) ?? [];
+      const progress = namesakes.length > 1 ? await node.progress() : [];
+      const matchOf = ({ id }: Member) => progress.find((each) => each.id === id)?.matchIndex ?? 0;
+      const member = namesakes.sort((a, b) => matchOf(a) - matchOf(b))[0] ?? find(name);
+      return listed(await node.changeMembers([{ kind: 'remove', member }]));
+    },
     async transferLeadership(name) {
       if (node.transferLeadership(find(name).id)) return;
       throw new CairnError('failed_precondition', 'only the leader hands over, and only to a voter');

@@ -169,7 +169,7 @@ export const chinese: Texts = {
     measure: '统计',
     shared: '总计',
     alone: '独占',
-    kinds: { file: '文件', tree: '目录树', pin: '固定项', blocks: '编号文件', stream: '流' },
+    kinds: { file: '文件', tree: '目录树', pin: '固定项', blocks: '编号文件', stream: '流', lfs: 'git-lfs 仓库' },
     noNames: '还没有任何名称。',
     pins: '固定项',
     noPins: '没有固定项。固定后，无论其他内容如何删除，数据块、目录树或文件版本都会保留：',

@@ -13,7 +13,7 @@ import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
 import { placementKey } from '../../replication/placement.js';
 import type { HealthMonitor } from './health-monitor.js';
-import { type ClusterView, nodeConditions, replicaConditions } from './replica-conditions.js';
+import { type ClusterView, nodeConditions, replicaConditions, voterConditions } from './replica-conditions.js';
 import { stopObstacles } from './stop-obstacles.js';
 
 export interface ClusterHealthDeps {
@@ -68,27 +68,33 @@ export class ClusterHealth implements ClusterHealthSource {
   }
 
   async stopObstacles(nodeId: string): Promise<string[]> {
-    const { nodes, rows, members, isOnBucket } = this.#deps;
+    const { nodes, rows, isOnBucket } = this.#deps;
     if (nodes.find(nodeId) === undefined) throw noNode(nodeId);
     // A round that began before the call may have seen a node that the caller has stopped since.
     await this.#asking;
-    const [responses, group] = await Promise.all([this.#ask(), members?.list()]);
+    const [responses, voters] = await Promise.all([this.#ask(), this.#voters()]);
     if (!rows.isCurrent) return [staleView.message];
     const votes = (name: string) =>
       responses
         .get(name)
         ?.some(({ part, state }) => state === 'failing' && (part === 'metadata' || part === 'server')) === false;
-    const voters = group?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
     return stopObstacles({ ...this.#viewOf(responses), voters, isOnBucket, votes }, nodeId);
   }
 
-  #reportOf(responses: Responses): HealthReport {
+  /** Undefined without a Raft group, or if its thread has failed. */
+  async #voters(): Promise<string[] | undefined> {
+    const members = await this.#deps.members?.list().catch(() => undefined);
+    return members?.filter(({ isVoter }) => isVoter).map(({ name }) => name);
+  }
+
+  async #reportOf(responses: Responses): Promise<HealthReport> {
+    const voters = (await this.#voters()) ?? [];
     const { monitor, rows } = this.#deps;
     const view = this.#viewOf(responses);
     const parts: HealthPart[] = view.map === undefined ? ['nodes'] : ['nodes', 'replicas'];
     const silent = nodeConditions(view).filter(({ node }) => !view.responds(node!));
     const ofCluster = rows.isCurrent
-      ? [...nodeConditions(view), ...replicaConditions(view)]
+      ? [...nodeConditions(view), ...voterConditions(view, voters), ...replicaConditions(view)]
       : [{ ...staleView, part: parts.at(-1)! }, ...silent];
     return healthReport([...monitor.parts, ...parts], [...[...responses.values()].flat(), ...ofCluster]);
   }

@@ -69,6 +69,18 @@ export function nodeConditions(view: ClusterView): Condition[] {
   });
 }
 
+/** Voters of the Raft group that no node stands behind. They count towards the majority, and never vote. */
+export function voterConditions({ nodes }: ClusterView, voters: readonly string[]): Condition[] {
+  const orphans = voters.filter(
+    (name, at) => voters.indexOf(name) < at || !nodes.some(({ nodeId }) => nodeId === name),
+  );
+  return orphans.map((name) => ({
+    ...{ part: 'metadata', code: 'orphaned_voter', state: 'degraded' },
+    message: `the Raft group has a voter ${name} that is no node of the cluster, so it survives fewer failures`,
+    advice: `start it, or remove it with \`cairn cluster leave ${word(name)}\``,
+  }));
+}
+
 export function replicaConditions({ nodes, map, replicasWanted, takesWrites }: ClusterView): Condition[] {
   if (map === undefined) return [];
   const { groups } = map.placement;

@@ -21,7 +21,7 @@ export function stopObstacles(view: StopView, nodeId: string): string[] {
   if (nodes.length === 1) return [`${nodeId} is the only server`];
   const obstacles: string[] = [];
 
-  if (voters?.includes(nodeId) && voters.filter(isOther).filter(votes).length <= voters.length / 2) {
+  if (voters?.includes(nodeId) && new Set(voters.filter(isOther).filter(votes)).size <= voters.length / 2) {
     const away = voters.filter(isOther).filter((name) => !votes(name));
     const cause = away.length > 0 ? `unavailable: ${names(away)}` : `it has only ${voters.length} voters`;
     obstacles.push(`the Raft group would lose its majority (${cause})`);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeState } from '../../../src/cluster/cluster.js';
-import { nodeConditions, replicaConditions } from '../../../src/server/health/replica-conditions.js';
+import { nodeConditions, replicaConditions, voterConditions } from '../../../src/server/health/replica-conditions.js';
 import { type StopView, stopObstacles } from '../../../src/server/health/stop-obstacles.js';
 
 interface Situation {
@@ -70,6 +70,11 @@ describe('conditions', () => {
     expect(found.map(({ code, node }) => (node === undefined ? code : `${code} ${node}`))).toEqual(want);
   });
 
+  it('reports voters without a node, and second voters of a name', () => {
+    const found = voterConditions(viewOf({}), ['a', 'b', 'c', 'c', 'd']);
+    expect(found.map(({ advice }) => /leave (\w)/.exec(advice)?.[1])).toEqual(['c', 'd']);
+  });
+
   it('quotes a name that a shell would split', () => {
     const [node] = viewOf({}).nodes;
     const [condition] = nodeConditions({ ...viewOf({}), nodes: [{ ...node!, nodeId: "it's $1" }] });
@@ -84,6 +89,7 @@ it.each<Situation & { name: string; want: RegExp[] }>([
   { name: 'another node that still catches up', stale: 'c', want: [/stale: c\)/] },
   { name: 'another node with a full disk', full: 'c', want: [/stale: c\)/] },
   { name: 'a node without replicas or a vote', replicas: 'bc', view: { voters: ['b', 'c'] }, silent: 'c', want: [] },
+  { name: 'a group with two voters of one name', view: { voters: ['a', 'b', 'c', 'c'] }, want: [/majority/] },
   { name: 'five voters, one down', nodes: 'abcde', silent: 'e', want: [] },
   { name: 'two nodes', nodes: 'ab', replicas: 'ab', want: [/only 2 voters/, /too few replicas/] },
   { name: 'nodes that keep their own blobs', view: { map: undefined }, want: [/no other node has/] },
