@@ -111,7 +111,7 @@ function accessFinding(access: Access, error: CairnError): Finding {
 
 /** Reports where the bucket and the metadata were last found to differ. */
 export function bucketInventoryCheck(store: Pick<BucketStore, 'difference' | 'isSuperseded'>): HealthCheck {
-  const advice = 'run `cairn rebuild` with the flags of a server';
+  const advice = 'run `cairn rebuild` with the flags of a server and a --data that no server uses';
   return {
     part: 'bucket',
     isShared: true,
