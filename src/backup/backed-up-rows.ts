@@ -6,10 +6,11 @@ import { allRows } from '../meta/all-rows.js';
 import { isOfAccounts, keyName } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import type { DataKinds } from '../retain/data-kind.js';
+import { backupCountKey } from './backup-count.js';
 import type { MetadataRow } from './metadata-pages.js';
 
-/** The cluster's name, and how many replicas it keeps. */
-const ofCluster = ['cluster/id', 'cluster/settings'];
+/** The cluster's name, how many replicas it keeps, and how often it was backed up. */
+const ofCluster = ['cluster/id', 'cluster/settings', backupCountKey];
 
 /** In order, as they were at one revision. */
 export async function* backedUpRows(

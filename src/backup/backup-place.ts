@@ -27,6 +27,8 @@ const backupName = 'backup';
 const ownerKey = textKey('backup/of');
 /** Exists from the beginning of a backup until its prune is over. */
 const unfinishedKey = textKey('backup/unfinished');
+/** Has the number of a backup that is newer than a later one. While it exists, nothing is pruned. */
+const newerKey = textKey('backup/newer');
 
 /** What backups are kept in. */
 export interface PlaceStore {
@@ -100,6 +102,21 @@ export class BackupPlace {
       );
     }
     await kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeJsonRow({ version: 1, cluster }) }] });
+  }
+
+  /** The number of a backup that has what later ones lack, because the server has gone back in time. */
+  async newerBackup(): Promise<number | undefined> {
+    const row = await this.#parts.kv.get(newerKey);
+    return row && Number(Buffer.from(row.value).toString());
+  }
+
+  /** Undefined lifts the mark. */
+  async markNewer(version: number | undefined): Promise<void> {
+    const operation =
+      version === undefined
+        ? ({ kind: 'delete', range: { start: newerKey } } as const)
+        : ({ kind: 'put', key: newerKey, value: textKey(String(version)) } as const);
+    await this.#parts.kv.txn({ success: [operation] });
   }
 
   /** To be called before blobs are copied. */

@@ -23,6 +23,7 @@ interface BackupFlags extends KeepFlags {
   readonly contents?: boolean;
   readonly check?: boolean;
   readonly at?: string;
+  readonly acceptRollback?: boolean;
 }
 
 /** Help text for where backups are. */
@@ -39,6 +40,7 @@ export function addBackupCommand(program: Command): void {
     .option('--contents', 'only print "kind<tab>name" for everything in a backup')
     .option('--at <which>', `with --contents: ${atHelp}`)
     .option('--check', 'only read all backups there, and say what is damaged; the next backup repairs what it can')
+    .option('--accept-rollback', 'prune again, although the server has gone back behind one of the backups')
     .action((place: string, flags: BackupFlags, command: Command) =>
       runCommand(command, async (context) => {
         const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
@@ -56,7 +58,11 @@ export function addBackupCommand(program: Command): void {
           await withPlace(place, false, async (opened) => {
             for await (const each of opened.list()) show(context, each);
           });
-        } else await backUpWithRoom(context, place, rule && (await mayPrune(context)) ? rule : undefined);
+        } else {
+          const isTrusted = rule === undefined || (await mayPrune(context));
+          const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
+          await backUpWithRoom(context, place, isCurrent ? rule : undefined);
+        }
       }),
     );
 }
@@ -73,6 +79,24 @@ async function mayPrune({ client, signal, fail }: CommandContext): Promise<boole
     fail(new CairnError(code, `no backup is pruned, since on the server ${(cause as Error).message}`, { cause }));
     return false;
   }
+}
+
+/** The same for a server whose whole directory is an old copy. The place remembers that until the operator accepts it. */
+async function isServerCurrent({ client, fail }: CommandContext, place: string, isAccepted: boolean): Promise<boolean> {
+  const { countBackup } = await import('../backup/backup-count.js');
+  const server = await client.metadata();
+  const newer = await withPlace(place, true, async (opened) => {
+    const [found, marked] = [await countBackup(server, opened), await opened.newerBackup()];
+    const version = isAccepted ? undefined : (marked ?? found);
+    if (version !== marked) await opened.markNewer(version);
+    return version;
+  });
+  if (newer === undefined) return true;
+  const message =
+    `no backup is pruned: the server has gone back in time, and may lack what backup ${newer} has. ` +
+    `Restore what you need with --at ${newer}, and then back up once with --accept-rollback`;
+  fail(new CairnError('failed_precondition', message));
+  return false;
 }
 
 /** In a full place, first deletes what failed runs have left, and then the backups that the rule would remove anyway. */

@@ -104,3 +104,19 @@ it('does not serve a directory until its restore has finished', () =>
     expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.ok);
     await (await serve(undefined, { data })).server.close();
   }));
+
+it('prunes nothing after the server has gone back behind a backup, until the operator accepts that', () =>
+  withBackup(async ({ place, run }) => {
+    const numbers = async () => (await run('backup', place, '--list')).stdout.match(/^\d+/gm);
+    expect((await run('backup', place, '--keep-last', '1')).code).toBe(exitCodes.ok);
+    // What a copy of the directory from before the second backup has.
+    await run('meta', 'put', 'retain/backups-count', '1');
+    for (let i = 0; i < 2; i++) {
+      const refused = await run('backup', place, '--keep-last', '1');
+      expect(refused).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('--at 2,') });
+    }
+    expect(await numbers()).toEqual(['4', '3', '2']);
+    expect((await run('backup', place, '--keep-last', '1', '--accept-rollback')).code).toBe(exitCodes.ok);
+    expect((await run('backup', place, '--keep-last', '1')).code).toBe(exitCodes.ok);
+    expect(await numbers()).toEqual(['6']);
+  }));

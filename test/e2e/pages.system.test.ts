@@ -365,7 +365,7 @@ describeWith('the pages', 'curl', curl, () => {
       return run('bash', strict, code);
     };
     await run('bash', strict, 'printf hello | cairn put -');
-    expect(await withBackup('cairn backup')).toMatch(/^(1\t\S+Z\t\d+\t\S+\n){2}$/);
+    expect(await withBackup('cairn backup')).toMatch(/^(1\t\S+Z\t\d+\t\S+\n){2}(\w+\t.+\n)+.*all backups are whole\n$/);
     await server.stop();
     expect(await bash('cairn fsck', 'docs/OPERATING.md')).toMatch(/: all is well\n$/);
     await rm(store, { recursive: true });
