@@ -17,19 +17,30 @@ export class EpochOver extends Error {}
 export class DeletionEpoch {
   readonly #kv: Pick<KvStore, 'get' | 'txn'>;
   #revision = 0;
+  #changesCount = 0;
 
   constructor(kv: Pick<KvStore, 'get' | 'txn'>) {
     this.#kv = kv;
   }
 
-  /** Grows with each epoch. The present one may be later, if another server has begun it. */
+  /** Names the epoch. The present one may be another, if another server has begun it, or etcd was restored. */
   get revision(): number {
     return this.#revision;
   }
 
+  /** Grows with each change of `revision`. */
+  get changesCount(): number {
+    return this.#changesCount;
+  }
+
+  #adopt(revision: number): void {
+    if (revision !== this.#revision) this.#changesCount++;
+    this.#revision = revision;
+  }
+
   async begin(): Promise<void> {
     const { revision } = await this.#kv.txn({ success: [{ kind: 'put', key, value: new Uint8Array(0) }] });
-    this.#revision = Math.max(this.#revision, revision);
+    this.#adopt(revision);
   }
 
   /** Transactions fail with `EpochOver` when the epoch is another than this. */
@@ -39,7 +50,8 @@ export class DeletionEpoch {
       txn: async (txn) => {
         const result = await this.#kv.txn({ ...txn, compares: [...(txn.compares ?? []), isSame] });
         if (result.succeeded) return result;
-        this.#revision = Math.max(this.#revision, (await this.#kv.get(key))?.revision ?? 0);
+        // An outdated read only costs another attempt, since the compare decides.
+        this.#adopt((await this.#kv.get(key))?.revision ?? 0);
         if (this.#revision !== revision) throw new EpochOver();
         return result;
       },

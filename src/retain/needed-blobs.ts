@@ -116,6 +116,7 @@ export class NeededBlobs {
   #marked = new MarkedGroups();
   /** The revision that the marks belong to; undefined while they are incomplete. */
   #revision: number | undefined;
+  #isForgotten = false;
 
   constructor({ kv, clock, kinds }: NeededBlobsParts) {
     this.#kv = kv;
@@ -153,6 +154,11 @@ export class NeededBlobs {
     return unneeded;
   }
 
+  /** To be called, at any time, when the metadata may have been replaced. Its revisions then mean nothing, and all roots are read again. */
+  forget(): void {
+    this.#isForgotten = true;
+  }
+
   /** Everything that needs blobs now. */
   async *roots(): AsyncGenerator<Root> {
     const revision = await currentRevision(this.#kv);
@@ -163,7 +169,8 @@ export class NeededBlobs {
 
   async #bringUpToDate(rest?: Rest): Promise<number> {
     const revision = await currentRevision(this.#kv);
-    const last = this.#revision;
+    const last = this.#isForgotten || (this.#revision ?? 0) > revision ? undefined : this.#revision;
+    this.#isForgotten = false;
     if (last === revision) return revision;
     // If anything below fails, the marks are incomplete and must not be used.
     this.#revision = undefined;

@@ -27,7 +27,7 @@ export class RootTurns {
   /** While it stays the same, no blob has been deleted. */
   get deletedCount(): number {
     // Both only grow, so their sum changes with each of them.
-    return this.#deletedCount + this.#epoch.revision;
+    return this.#deletedCount + this.#epoch.changesCount;
   }
 
   /** See `Retention`. */

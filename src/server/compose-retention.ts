@@ -21,6 +21,7 @@ import type { Closers } from './closers.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './compose-collector.js';
 import type { Copies } from './compose-copies.js';
 import { dataKinds } from './data-kinds.js';
+import type { OpenedNodes } from './follow-nodes.js';
 import type { HealthMonitor } from './health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from './health/retention-checks.js';
 import { type Cache, type CacheParts, evictedBucket, promising } from './open-cache.js';
@@ -33,6 +34,7 @@ export interface RetentionParts
   readonly own: BlobStore;
   /** Undefined where other servers keep nothing for this one. */
   readonly copies: Copies | undefined;
+  readonly nodes: Pick<OpenedNodes, 'rows'>;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
   readonly monitor: Pick<HealthMonitor, 'add'>;
@@ -63,6 +65,9 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   const blobs = copies?.store ?? new GatheringStore(own);
   const kinds = dataKinds.roots({ store: blobs, kv });
   const byMetadata = new NeededBlobs({ kv, clock, kinds });
+  // A restore of etcd, also under running servers, interrupts the watch of these rows.
+  const { rows } = parts.nodes;
+  if (parts.config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
   const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
   // Also a node without gateways must not collect the values of keys on other nodes.
@@ -77,9 +82,9 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       if (own instanceof BucketStore) own.refuseForgetful();
     },
   });
-  const distrust = async () => {
-    // Another node of a bucket may have been told to trust the metadata.
-    if (guard.refusal !== undefined) await guard.verify().catch(() => {});
+  const distrust = async (isAsked = false) => {
+    // On a bucket, a rebuild may have withdrawn the trust, or another node may have been told to restore it.
+    if (guard.refusal !== undefined || (isAsked && own instanceof BucketStore)) await guard.verify().catch(() => {});
     return guard.refusal;
   };
   parts.monitor.add(metadataTrustCheck(distrust));

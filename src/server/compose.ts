@@ -158,7 +158,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
   const isReplicated = () => (bucket !== undefined && config.meta !== 'level') || copies?.isReplicated === true;
   const looksAtAll = () => !isReplicated() || files?.cluster.member.turn !== undefined;
   retention = await composeRetention({
-    ...{ ...common, background, kv, knownMetadata, own, copies, cache, numbers, closers, looksAtAll, monitor },
+    ...{ ...common, background, kv, knownMetadata, own, nodes, copies, cache, numbers, closers, looksAtAll, monitor },
   });
   const { retaining, isShared } = retention;
 

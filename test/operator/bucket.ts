@@ -168,11 +168,18 @@ export const bucketActions: Actions<Bucket> = {
     const { etcd, servers } = operator.setup;
     const snapshot = await snapshotOfEtcd(operator);
     const before = new Set(operator.ledger.items.map(({ handle }) => handle));
-    await operator.stop(servers, 'SIGTERM');
-    await operator.start(...servers);
+    const stopped = operator.random.seed % 2 === 0 ? servers : [];
+    await operator.stop(stopped, 'SIGTERM');
+    await operator.start(...stopped);
     await operator.write(doorNamed('blob'), operator.random.bytes(3000));
-    await operator.traffic({ deletes: 0 });
-    await operator.stop(servers);
+    await operator.traffic({ writes: 12, deletes: 0 });
+    // A deletion leaves the servers with knowledge of this metadata in their memory.
+    for (const server of servers) {
+      const unwanted = (await operator.write(doorNamed('blob'), operator.random.bytes(100)))!;
+      operator.ledger.forget(unwanted);
+      await operator.run(['rm', blake3Of(unwanted.bytes)], { server: server.url });
+    }
+    await operator.stop(stopped);
     await etcd.kill();
     await rm(etcd.directory, { recursive: true });
     await rename(snapshot, etcd.directory);
@@ -183,8 +190,8 @@ export const bucketActions: Actions<Bucket> = {
       if (isNamed && !before.has(item.handle)) operator.ledger.forget(item);
       else if (!isNamed && item.state === 'deleted') item.state = 'either';
     }
-    await operator.start(...servers);
-    await operator.expectUnwell('the metadata is older than the bucket');
+    await operator.start(...stopped);
+    if (stopped.length > 0) await operator.expectUnwell('the metadata is older than the bucket');
     await operator.attempt(['gc']);
     await rebuild(operator, ['forgotten_objects']);
     await operator.until('the servers take writes again', async () =>
@@ -192,6 +199,10 @@ export const bucketActions: Actions<Bucket> = {
     );
     await trustMetadata(operator);
     await operator.untilWell();
+    for (const server of servers) {
+      await operator.write(doorNamed('file'), operator.random.bytes(3000));
+      await operator.run(['gc'], { server: server.url });
+    }
   },
 
   async 'run a drill with a copy of etcd on the same bucket'(operator) {

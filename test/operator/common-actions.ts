@@ -61,13 +61,12 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
 export async function trustMetadata(operator: Operator): Promise<void> {
   await operator.verify();
   for (const server of operator.serving) {
-    if (
-      !(await operator.problems(server)).some(
-        ({ code, node }) => code === 'metadata_distrusted' && node === server.name,
-      )
-    )
-      continue;
-    await operator.run(await operator.advice(['metadata_distrusted'], /trust-metadata/), { server: server.url });
+    await operator.until(`${server.name} collects garbage again`, async () => {
+      if ((await operator.problems(server)).some(({ code }) => code === 'metadata_distrusted')) {
+        await operator.run(await operator.advice(['metadata_distrusted'], /trust-metadata/), { server: server.url });
+      }
+      return (await operator.attempt(['gc'], { server: server.url })).code === 0;
+    });
   }
 }
 

@@ -184,3 +184,21 @@ it('begins anew when it was interrupted below a node', async () => {
   fails = false;
   expect(await namesOf(needed, [blobs[2]!])).toEqual(['the root']);
 });
+
+it.each([
+  { name: 'has a lower revision', writesCount: 1, isTold: false },
+  { name: 'has caught up with the revision, and the caller says so', writesCount: 3, isTold: true },
+])('reads all roots again when restored metadata $name', async ({ writesCount, isTold }) => {
+  const metadataWith = async (blob: BlobHash, count: number) => {
+    const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'node');
+    for (let i = 0; i < count; i++) await kv.txn({ success: [{ kind: 'put', key: textKey('r/a/1'), value: blob }] });
+    return kv;
+  };
+  let current = await metadataWith(blobs[0]!, 3);
+  const kv = new Proxy(current, { get: (_, name) => Reflect.get(current, name).bind(current) });
+  const needed = new NeededBlobs({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
+  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[1]]);
+  current = await metadataWith(blobs[1]!, writesCount);
+  if (isTold) needed.forget();
+  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[0]]);
+});

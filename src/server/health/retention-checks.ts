@@ -6,11 +6,11 @@ import type { Collector } from '../../retain/collector.js';
 import type { Evictor } from '../../retain/evictor.js';
 import type { HealthCheck } from './health-monitor.js';
 
-export function metadataTrustCheck(distrust: () => Promise<CairnError | undefined>): HealthCheck {
+export function metadataTrustCheck(distrust: (isAsked: boolean) => Promise<CairnError | undefined>): HealthCheck {
   return {
     part: 'gc',
-    async read() {
-      if ((await distrust()) === undefined) return [];
+    async read(isAsked) {
+      if ((await distrust(isAsked)) === undefined) return [];
       const message =
         'the metadata has gone back in time or was replaced: newer names are missing, and nothing is collected or evicted';
       const advice =
