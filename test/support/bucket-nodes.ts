@@ -103,7 +103,9 @@ export class BucketNodes {
 
 /** Runs with nodes on a clock that skips all waiting. */
 export async function withTurningNodes(work: (nodes: BucketNodes, clock: Clock) => Promise<void>): Promise<void> {
-  const clock = new TurnClock(5);
+  // The nodes use the real disk. On a busy machine one request to it would otherwise outlast their timeouts.
+  const waitsForDisk = () => process.getActiveResourcesInfo().some((name) => /^(FS|Close)Req/.test(name));
+  const clock = new TurnClock(5, waitsForDisk);
   const nodes = await BucketNodes.open(clock);
   try {
     await work(nodes, clock);

@@ -8,12 +8,12 @@ export class TurnClock implements Clock {
   #now = 1_700_000_000_000;
   #isStopped = false;
 
-  /** So many pass in each turn. */
-  constructor(milliseconds: number) {
+  /** So many pass in each turn, but none while `isBusy`. */
+  constructor(milliseconds: number, isBusy = () => false) {
     this.#milliseconds = milliseconds;
     const turn = () => {
       if (this.#isStopped) return;
-      this.#now += this.#milliseconds;
+      if (!isBusy()) this.#now += this.#milliseconds;
       for (const alarm of this.#alarms) {
         if (alarm.at <= this.#now && this.#alarms.delete(alarm)) alarm.callback();
       }
