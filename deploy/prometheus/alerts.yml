@@ -14,7 +14,7 @@ groups:
       # The next three cover every condition of docs/HEALTH.md. Each server reports the conditions of the whole cluster, too,
       # so they are grouped by the node that they are about.
       - alert: CairnFailing
-        expr: max by (job, part, code, node) (cairn_health_condition{state="failing"}) > 0
+        expr: max by (job, part, code, node) (cairn_health_condition{state="failing", code!="maintenance"}) > 0
         for: 1m
         labels: { severity: critical }
         annotations:

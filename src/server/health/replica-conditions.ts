@@ -48,6 +48,7 @@ export function nodeConditions(view: ClusterView): Condition[] {
       found.push({
         ...about,
         code: 'maintenance',
+        state: nodes.some((node) => view.takesWrites(node.nodeId)) ? 'degraded' : 'failing',
         message: 'the node is in maintenance, and takes no new blobs',
         advice,
       });

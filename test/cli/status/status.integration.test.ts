@@ -63,7 +63,10 @@ it('tells what a server stores, and whether it is well', async () => {
 
   const maintenance = `${server.url}/api/v1/nodes/alone/maintenance`;
   await fetch(maintenance, { method: 'POST' });
-  expect(await status()).toMatchObject({ code: exitCodes.unwell, problems: [{ code: 'maintenance' }] });
+  expect(await status()).toMatchObject({
+    code: exitCodes.unwell,
+    problems: [{ code: 'maintenance', state: 'failing' }],
+  });
   // What it says to try.
   expect((await runCairn(['status'], { server: server.url })).stdout).toContain(
     '`cairn cluster maintenance alone off`',
