@@ -63,6 +63,10 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
         await expect.poll(problems, { timeout: 180_000, interval: 1000 }).toEqual(['forgotten_objects']);
         expect(await run('rebuild')).toMatchObject({ code: exitCodes.ok, stderr: '' });
         await readAll();
+        await expect.poll(problems).toEqual(['metadata_distrusted']);
+        await expect
+          .poll(async () => (await runCairn(['gc', '--trust-metadata'], { server: server.url })).code)
+          .toBe(exitCodes.ok);
         await expect.poll(problems).toEqual([]);
         expect(await run('fsck')).toMatchObject({
           code: exitCodes.ok,
