@@ -27,10 +27,7 @@ export function addFsckCommand(program: Command): void {
       'read all that a stopped store has on its disk, or an object store, and say what is damaged; changes nothing',
     )
     .requiredOption('--data <directory>', 'where the blobs are kept; with --store, a directory that no server uses now')
-    .option(
-      '--repair',
-      'make anew what is damaged and can be derived: the index, and the saved table; set damaged blobs aside',
-    )
+    .option('--repair', 'rebuild the index and the saved table if they are damaged; set damaged blobs aside')
     .option('--cut-metadata', 'drop the first damaged change of names and accounts, and all later ones')
     .option('--json', 'one JSON object a line instead of text')
     .action((_flags: object, fsck: Command) => runFsck(fsck.optsWithGlobals<FsckFlags>(), bucketConfigOf(fsck)));

@@ -29,7 +29,7 @@ export interface ClusterInfo {
   readonly nodes: readonly NodeInfo[];
 }
 
-/** The health of the deployment. Each call checks anew, and takes a few seconds at most. */
+/** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */
 export interface ClusterHealthSource {
   report(): Promise<HealthReport>;
   /** The conditions of this node alone. */
