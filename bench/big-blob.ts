@@ -4,9 +4,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { open } from 'node:fs/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { type Digest, hashHex } from '../src/base/digest.js';
-import { createHasher } from '../src/blake3/hasher.js';
-import { encodeDigest } from '../src/client/wire.js';
+import { encodeDigest } from '../src/client/transport/wire.js';
 import { UploadRequestSchema } from '../src/gen/zako/v1/transport/transport_pb.js';
+import { createHasher } from '../src/lib/blake3/hasher.js';
 import { envelope } from './http2-client.js';
 
 const mib = 1024 * 1024;

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { systemClock } from '../src/base/clock.js';
 import { limits } from '../src/base/limits.js';
 import { systemRandom } from '../src/base/random.js';
-import type { LocalStore } from '../src/cas/local-store.js';
-import { openLocalStore } from '../src/cas/open-local-store.js';
-import { levelIndexHome } from '../src/cas/rows/level-index.js';
-import { nodeFileSystem } from '../src/log/node-file-system.js';
+import { nodeFileSystem } from '../src/lib/log/node-file-system.js';
+import type { LocalStore } from '../src/store/cas/local-store.js';
+import { openLocalStore } from '../src/store/cas/open-local-store.js';
+import { levelIndexHome } from '../src/store/cas/rows/level-index.js';
 
 export function openBenchStore(directory: string): Promise<LocalStore> {
   return openLocalStore({

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { cpus, release, totalmem, type } from 'node:os';
-import { hashEngine } from '../src/blake3/hasher.js';
+import { hashEngine } from '../src/lib/blake3/hasher.js';
 import { type Effort, type Measurement, measure, type Scenario } from './harness.js';
 import { describeMissing } from './programs.js';
 

@@ -2,7 +2,7 @@
 // `shareServers` all get the same one, since a quick run would otherwise mostly wait for servers to start.
 
 import { join } from 'node:path';
-import { defaultWorkers } from '../src/server/config.js';
+import { defaultWorkers } from '../src/server/config/config.js';
 import { type ServerProcess, spawnCairn } from './processes.js';
 
 let directoryOfShared: string | undefined;

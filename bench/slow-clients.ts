@@ -7,9 +7,9 @@ import { connect as connectSocket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { create, toBinary } from '@bufbuild/protobuf';
-import { digestBlob } from '../src/blake3/hasher.js';
-import { encodeDigest } from '../src/client/wire.js';
+import { encodeDigest } from '../src/client/transport/wire.js';
 import { UploadRequestSchema } from '../src/gen/zako/v1/transport/transport_pb.js';
+import { digestBlob } from '../src/lib/blake3/hasher.js';
 import { envelope, grpcHeaders } from './http2-client.js';
 
 const streamsPerSession = 50;

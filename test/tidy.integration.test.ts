@@ -40,9 +40,9 @@ const themedTestFolders = [
 const roomWideTests = [
   'test/api/rpc/buf-curl.system.test.ts',
   'test/api/rpc/grpc-web.integration.test.ts',
-  'test/blake3/vectors.system.test.ts',
-  'test/blake3/vectors.unit.test.ts',
-  'test/raft/traps.unit.test.ts',
+  'test/lib/blake3/vectors.system.test.ts',
+  'test/lib/blake3/vectors.unit.test.ts',
+  'test/lib/raft/traps.unit.test.ts',
   'test/bench/quick.system.test.ts',
 ];
 

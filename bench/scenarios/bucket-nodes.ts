@@ -1,7 +1,12 @@
 // Three nodes in front of an object store and etcd, beside one in front of the same.
 
 import { join } from 'node:path';
-import { etcdMembers, seaweedPortsCount, seaweedServer, seaweedVariables } from '../../src/cli/engine-processes.js';
+import {
+  etcdMembers,
+  seaweedPortsCount,
+  seaweedServer,
+  seaweedVariables,
+} from '../../src/cli/demo/engine-processes.js';
 import { freePorts } from '../../test/support/free-ports.js';
 import type { Effort } from '../harness.js';
 import { compareOneAndSeveral } from '../one-and-several.js';

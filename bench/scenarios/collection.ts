@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { concurrently, median } from '../harness.js';
 import { countGets, put } from '../load.js';
 import { blobsPerFile, fillWithFiles } from '../many-files.js';

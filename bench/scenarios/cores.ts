@@ -4,7 +4,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type Effort, median } from '../harness.js';
 import { countGets } from '../load.js';
 import { processorSeconds, type ServerProcess, spawnCairn } from '../processes.js';

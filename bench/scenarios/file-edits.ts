@@ -3,13 +3,13 @@
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { ByteBudget } from '../../src/base/byte-budget.js';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { systemClock } from '../../src/base/clock.js';
 import { limits } from '../../src/base/limits.js';
 import { systemRandom } from '../../src/base/random.js';
-import { type Chunking, defaultChunking } from '../../src/chunk/chunking.js';
-import { FileService } from '../../src/file/file-service.js';
+import { type Chunking, defaultChunking } from '../../src/format/chunk/chunking.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
+import { FileService } from '../../src/names/file/file-service.js';
 import { withoutDeletions } from '../../test/support/without-deletions.js';
 import { openBenchStore } from '../local-store.js';
 

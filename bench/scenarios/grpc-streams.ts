@@ -4,7 +4,7 @@
 
 import { join } from 'node:path';
 import { create, toBinary } from '@bufbuild/protobuf';
-import { encodeDigest } from '../../src/client/wire.js';
+import { encodeDigest } from '../../src/client/transport/wire.js';
 import { DownloadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
 import { type BigBlob, makeBigBlob, uploadMessages, writeDurably } from '../big-blob.js';
 import type { Scenario, Subject } from '../harness.js';

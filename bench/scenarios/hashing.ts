@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { createHasher, hashEngine } from '../../src/blake3/hasher.js';
+import { createHasher, hashEngine } from '../../src/lib/blake3/hasher.js';
 import { makeBigBlob, writeDurably } from '../big-blob.js';
 import type { Scenario, Subject } from '../harness.js';
 import { cairn, closeAll } from '../processes.js';

@@ -6,7 +6,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { makeBigBlob } from '../big-blob.js';
 import type { Effort, Subject } from '../harness.js';
 import { put, wrkSubject } from '../load.js';

@@ -5,7 +5,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
-import { hashBytes } from '../../src/blake3/hasher.js';
+import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import type { Scenario, Subject } from '../harness.js';
 import { wrk } from '../load.js';
 import { bazelRemoteDurability, spawnBazelRemote } from '../peers/bazel-remote.js';

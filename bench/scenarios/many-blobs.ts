@@ -10,9 +10,12 @@ import { fileURLToPath } from 'node:url';
 import { Level } from 'level';
 import { type BlobHash, type Digest, toDigest, toHash } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { tablePath } from '../../src/cas/recovery.js';
-import { BlobTable } from '../../src/cas/rows/blob-table.js';
+import { connect } from '../../src/client/client.js';
+import { encodeDigests } from '../../src/client/transport/message.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
+import { tablePath } from '../../src/store/cas/recovery.js';
+import { BlobTable } from '../../src/store/cas/rows/blob-table.js';
 import {
   encodeRow,
   encodeRowKey,
@@ -21,12 +24,9 @@ import {
   rowChecksum,
   stateKey,
   usageKey,
-} from '../../src/cas/rows/index-row.js';
-import { LevelIndex } from '../../src/cas/rows/level-index.js';
-import { saveTable } from '../../src/cas/rows/table-file.js';
-import { connect } from '../../src/client/client.js';
-import { encodeDigests } from '../../src/client/message.js';
-import { nodeFileSystem } from '../../src/log/node-file-system.js';
+} from '../../src/store/cas/rows/index-row.js';
+import { LevelIndex } from '../../src/store/cas/rows/level-index.js';
+import { saveTable } from '../../src/store/cas/rows/table-file.js';
 import { exchange, grpcHeaders, openSession } from '../http2-client.js';
 import { openBenchStore } from '../local-store.js';
 import { processorSeconds, residentMib, type ServerProcess, spawnCairn } from '../processes.js';

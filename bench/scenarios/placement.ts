@@ -1,10 +1,10 @@
 // Where copies lie in clusters of ten to thousands of nodes: how even the nodes are, what moves when one comes or is lost, and how likely
 // data is lost when several die at once. Nothing is stored: only placements are made.
 
-import { nextPlacement } from '../../src/replication/next-placement.js';
-import type { Placement } from '../../src/replication/placement.js';
-import type { DataNode, PlacementAims } from '../../src/replication/placement-aims.js';
-import { firstPlacement } from '../../src/replication/placement-events.js';
+import { nextPlacement } from '../../src/store/replicated/placement/next-placement.js';
+import type { Placement } from '../../src/store/replicated/placement/placement.js';
+import { firstPlacement } from '../../src/store/replicated/placement/placement-events.js';
+import type { DataNode, PlacementAims } from '../../src/store/replicated/placement/placement-target.js';
 import { type SeededRandom, seededRandom } from '../../test/support/random.js';
 
 const copies = 3;

@@ -5,7 +5,7 @@ import { CairnError } from '../base/errors.js';
 import { allRows } from '../meta/all-rows.js';
 import { isOfAccounts, keyName } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import type { DataKinds } from '../retain/data-kind.js';
+import type { DataKinds } from '../store/gc/data-kind.js';
 import { backupCountKey } from './backup-count.js';
 import type { MetadataRow } from './metadata-pages.js';
 

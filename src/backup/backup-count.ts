@@ -4,8 +4,8 @@
 import { CairnError } from '../base/errors.js';
 import { keyText, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import type { BackupPlace } from './backup-place.js';
-import { Moment } from './moment.js';
+import type { BackupPlace } from './repository.js';
+import { Moment } from './snapshot.js';
 
 export const backupCountKey = 'retain/backups-count';
 

@@ -1,15 +1,15 @@
 // Copies blobs from one store to another, small ones together, and passes over those that are there. Whoever stores them checks
 // their bytes against their digests. A blob that cannot be read where it comes from does not hold up the others.
 
-import { allDone } from '../base/all-done.js';
+import { allDone } from '../base/async/all-done.js';
+import { refuseWhenCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import { concatBytes } from '../base/bytes.js';
 import { type Digest, formatHash } from '../base/digest.js';
 import { CairnError, type ErrorCode } from '../base/errors.js';
-import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
-import type { HashSet } from '../retain/hash-set.js';
+import type { HashSet } from '../store/gc/hash-set.js';
 
 /** Undefined: the blob is missing. An error: it is there, and cannot be read. */
 type Loss = CairnError | undefined;

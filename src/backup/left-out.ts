@@ -2,7 +2,7 @@
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { DataKinds, StoreView } from '../retain/data-kind.js';
+import type { DataKinds, StoreView } from '../store/gc/data-kind.js';
 
 /** One error for each kind that stays with its server, and of which `from` has items that `to` lacks. */
 export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreView): Promise<CairnError[]> {

@@ -3,18 +3,18 @@
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { NoteStore } from '../base/note-store.js';
+import type { NoteStore } from '../base/key-record-store.js';
 import { allRows } from '../meta/all-rows.js';
 import { compareKeys } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { TxnWriter } from '../meta/txn-writer.js';
-import type { DataKinds } from '../retain/data-kind.js';
-import { HashSet } from '../retain/hash-set.js';
+import type { DataKinds } from '../store/gc/data-kind.js';
+import { HashSet } from '../store/gc/hash-set.js';
 import { type CopyProgress, copyBlobs, noting, readerOf } from './copy-blobs.js';
 import { someOf } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
-import type { Moment } from './moment.js';
-import { describeLack, findNeeded, type Lack } from './needed-set.js';
+import { describeLack, findNeeded, type Lack } from './reachable-set.js';
+import type { Moment } from './snapshot.js';
 
 export interface RestoreTarget {
   readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;

@@ -1,18 +1,18 @@
 // Finds single names in a backup, so that a running server can get them back.
 
+import { ByteBudget } from '../base/async/byte-budget.js';
 import type { BlobStore } from '../base/blob-store.js';
-import { ByteBudget } from '../base/byte-budget.js';
 import type { Clock } from '../base/clock.js';
 import type { BlobHash, Digest } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { decodeFileRow, decodeVersionRow, fileKeys } from '../file/file-rows.js';
-import { readFile } from '../file/read-file.js';
-import { decodeTreeName, decodeVersion, treeNameKeys } from '../named-tree/tree-name-rows.js';
-import { parseTreeReference, type TreeReference } from '../named-tree/tree-reference.js';
-import { nodesOf } from '../tree/node-source.js';
-import { treeBlobs } from '../tree/tree-blobs.js';
-import type { Moment } from './moment.js';
+import { nodesOf } from '../format/tree/node-source.js';
+import { treeBlobs } from '../format/tree/tree-blobs.js';
+import { decodeFileRow, decodeVersionRow, fileKeys } from '../names/file/file-rows.js';
+import { readFile } from '../names/file/read-file.js';
+import { decodeTreeName, decodeVersion, treeNameKeys } from '../names/tree/tree-name-rows.js';
+import { parseTreeReference, type TreeReference } from '../names/tree/tree-reference.js';
+import type { Moment } from './snapshot.js';
 
 export interface BackedUpTree {
   readonly name: string;

@@ -7,23 +7,23 @@ import type { Clock } from '../base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashKey, toDigest } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { buildTree } from '../format/tree/build-tree.js';
 import { allRows } from '../meta/all-rows.js';
 import { currentRevision } from '../meta/current-revision.js';
 import { textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import type { NamedTree } from '../named-tree/tree-name-rows.js';
-import type { DataKinds } from '../retain/data-kind.js';
-import { HashSet } from '../retain/hash-set.js';
-import { buildTree } from '../tree/build-tree.js';
+import type { NamedTree } from '../names/tree/tree-name-rows.js';
+import type { DataKinds } from '../store/gc/data-kind.js';
+import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
-import type { BackupPlace } from './backup-place.js';
-import { BlobGatherer } from './blob-gatherer.js';
+import { BlobGatherer } from './blob-batcher.js';
 import { type BlobReader, type CopyParts, type CopyProgress, copyBlobs, noting } from './copy-blobs.js';
 import { someOf } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
-import { allBlobs, encodeAbout, itemOf, Moment } from './moment.js';
-import { MomentRows } from './moment-rows.js';
-import { describeLack, findNeeded, type Lack } from './needed-set.js';
+import { describeLack, findNeeded, type Lack } from './reachable-set.js';
+import type { BackupPlace } from './repository.js';
+import { allBlobs, encodeAbout, itemOf, Moment } from './snapshot.js';
+import { MomentRows } from './snapshot-rows.js';
 
 /** A running server, as an admin sees it. */
 export interface BackupSource extends BlobReader {

@@ -1,13 +1,13 @@
 // Reads the blobs of a backup repository again. A store that can be written to sets aside those that are damaged, so that the next backup
 // copies them again.
 
+import { refuseWhenCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../base/digest.js';
 import { errorCode } from '../base/errors.js';
-import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
-import { createHasher } from '../blake3/hasher.js';
+import { createHasher } from '../lib/blake3/hasher.js';
 import type { CopyProgress } from './copy-blobs.js';
 
 export interface VerifyParts {

@@ -2,7 +2,7 @@
 // far as the budget grants it: a slow reader makes the server hold little. The first steps may use only a part of the
 // budget. The last steps may use all of it, and are for readers that have taken more than all buffers on the way can hold.
 
-import type { ByteBudget } from './byte-budget.js';
+import type { ByteBudget } from './async/byte-budget.js';
 import { limits } from './limits.js';
 
 export class PieceSize {

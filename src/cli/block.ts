@@ -4,13 +4,13 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { BlockClient, BlockVersion } from '../client/block-client.js';
-import { parseBytes } from '../server/parse-settings.js';
+import type { BlockClient, BlockVersion } from '../client/services/block-client.js';
+import { parseBytes } from '../server/config/parse-settings.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { parseCount } from './command/format.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
+import { parseCount } from './terminal/format.js';
 
 interface ReadFlags {
   readonly first?: string;

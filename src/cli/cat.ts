@@ -3,13 +3,13 @@
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { treeSource } from '../client/tree-source.js';
-import type { FileItem } from '../tree/tree-item.js';
-import { TreeReader } from '../tree/tree-reader.js';
+import { treeSource } from '../client/blobs/tree-source.js';
+import type { FileItem } from '../format/tree/tree-item.js';
+import { TreeReader } from '../format/tree/tree-reader.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { formatPath } from './command/format.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { notInTree } from './ls-tree.js';
+import { formatPath } from './terminal/format.js';
 
 export function addCatCommand(program: Command): void {
   addSharedOptions(program.command('cat'))

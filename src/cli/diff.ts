@@ -2,15 +2,15 @@
 
 import type { Command } from 'commander';
 import { hashesEqual } from '../base/digest.js';
-import { treeSource } from '../client/tree-source.js';
-import { diffTrees, type TreeChange, timesDiffer } from '../tree/diff-trees.js';
-import type { TreeItem } from '../tree/tree-item.js';
+import { treeSource } from '../client/blobs/tree-source.js';
+import { diffTrees, type TreeChange, timesDiffer } from '../format/tree/diff-trees.js';
+import type { TreeItem } from '../format/tree/tree-item.js';
 import type { Difference } from './checkout/entry-worker.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { exitCodes } from './command/exit-codes.js';
-import { formatPath } from './command/format.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { itemJson } from './ls-tree.js';
+import { exitCodes } from './terminal/exit-codes.js';
+import { formatPath } from './terminal/format.js';
 
 export function addDiffCommand(program: Command): void {
   addSharedOptions(program.command('diff'))

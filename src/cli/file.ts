@@ -9,12 +9,12 @@ import type { FileClient } from '../client/files/file-client.js';
 import type { FileEntry } from '../client/files/file-shapes.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { addCopiesOption, type CopiesFlags, copiesOf } from './command/copies-option.js';
-import { formatPath, parseCount } from './command/format.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
 import { tellChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { nameFiles } from './terminal/file-names.js';
+import { formatPath, parseCount } from './terminal/format.js';
 
 interface FileFlags extends CopiesFlags {
   readonly name?: string;

@@ -8,10 +8,10 @@ import { limits } from '../base/limits.js';
 import { resolveRange } from '../base/range.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
-import { digestJson, parseCount } from './command/format.js';
 import { parseRange } from './command/range-argument.js';
 import { downloadToFile } from './files/download-file.js';
 import { writePieces } from './files/write-pieces.js';
+import { digestJson, parseCount } from './terminal/format.js';
 
 interface GetFlags {
   readonly range?: string;

@@ -3,9 +3,9 @@
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { digestJson, formatDigest, formatPath } from './command/format.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { spoolStdin } from './files/stdin-file.js';
+import { digestJson, formatDigest, formatPath } from './terminal/format.js';
 
 export function addHashCommand(program: Command): void {
   addSharedOptions(program.command('hash'))

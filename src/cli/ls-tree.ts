@@ -3,12 +3,12 @@
 import { dateAt } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import { treeSource } from '../client/tree-source.js';
-import type { FileItem, TreeItem } from '../tree/tree-item.js';
-import { TreeReader } from '../tree/tree-reader.js';
+import { treeSource } from '../client/blobs/tree-source.js';
+import type { FileItem, TreeItem } from '../format/tree/tree-item.js';
+import { TreeReader } from '../format/tree/tree-reader.js';
 import type { CommandContext } from './command/command-context.js';
-import { digestJson, formatPath } from './command/format.js';
 import { treeOf } from './command/tree-argument.js';
+import { digestJson, formatPath } from './terminal/format.js';
 
 export interface LsTreeFlags {
   /** Also show when files were modified. */

@@ -3,9 +3,9 @@
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { digestJson, formatDigest } from './command/format.js';
 import { treeHelp } from './command/tree-argument.js';
 import { type LsTreeFlags, lsTree } from './ls-tree.js';
+import { digestJson, formatDigest } from './terminal/format.js';
 
 export function addLsCommand(program: Command): void {
   addSharedOptions(program.command('ls'))

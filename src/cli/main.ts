@@ -3,16 +3,16 @@
 import { Command, CommanderError } from 'commander';
 import { version } from '../server/version.js';
 import { addSharedOptions } from './command/command-context.js';
-import { exitCodes, exitCodesHelp } from './command/exit-codes.js';
 import { expandHomeInOptions } from './command/expand-home.js';
 import { runToEnd } from './command/run-to-end.js';
+import { exitCodes, exitCodesHelp } from './terminal/exit-codes.js';
 
 /** In the order of the help. Only the command that is asked for is loaded: loading all takes longer than most commands run. */
 const commands: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
-  serve: async () => (await import('./serve.js')).addServeCommand,
+  serve: async () => (await import('./serve/serve.js')).addServeCommand,
   status: async () => (await import('./status/status.js')).addStatusCommand,
-  login: async () => (await import('./login/login.js')).addLoginCommand,
-  logout: async () => (await import('./login/login.js')).addLogoutCommand,
+  login: async () => (await import('./login.js')).addLoginCommand,
+  logout: async () => (await import('./login.js')).addLogoutCommand,
   put: async () => (await import('./put.js')).addPutCommand,
   get: async () => (await import('./get.js')).addGetCommand,
   slice: async () => (await import('./slice.js')).addSliceCommand,
@@ -27,24 +27,24 @@ const commands: Readonly<Record<string, () => Promise<(program: Command) => void
   rm: async () => (await import('./rm.js')).addRmCommand,
   why: async () => (await import('./why.js')).addWhyCommand,
   pin: async () => (await import('./pin.js')).addPinCommand,
-  du: async () => (await import('./du.js')).addDuCommand,
-  gc: async () => (await import('./gc.js')).addGcCommand,
-  scrub: async () => (await import('./scrub.js')).addScrubCommand,
+  du: async () => (await import('./admin/du.js')).addDuCommand,
+  gc: async () => (await import('./admin/gc.js')).addGcCommand,
+  scrub: async () => (await import('./admin/scrub.js')).addScrubCommand,
   path: async () => (await import('./path.js')).addPathCommand,
   sync: async () => (await import('./sync/sync.js')).addSyncCommand,
   trees: async () => (await import('./trees.js')).addTreesCommand,
   file: async () => (await import('./file.js')).addFileCommand,
   block: async () => (await import('./block.js')).addBlockCommand,
   stream: async () => (await import('./stream.js')).addStreamCommand,
-  user: async () => (await import('./user.js')).addUserCommand,
-  token: async () => (await import('./token.js')).addTokenCommand,
-  meta: async () => (await import('./meta.js')).addMetaCommand,
-  cluster: async () => (await import('./cluster.js')).addClusterCommand,
-  backup: async () => (await import('./backup.js')).addBackupCommand,
-  restore: async () => (await import('./restore.js')).addRestoreCommand,
-  move: async () => (await import('./move.js')).addMoveCommand,
-  rebuild: async () => (await import('./rebuild.js')).addRebuildCommand,
-  fsck: async () => (await import('./fsck.js')).addFsckCommand,
+  user: async () => (await import('./admin/user.js')).addUserCommand,
+  token: async () => (await import('./admin/token.js')).addTokenCommand,
+  meta: async () => (await import('./admin/meta.js')).addMetaCommand,
+  cluster: async () => (await import('./admin/cluster.js')).addClusterCommand,
+  backup: async () => (await import('./admin/backup.js')).addBackupCommand,
+  restore: async () => (await import('./admin/restore.js')).addRestoreCommand,
+  move: async () => (await import('./admin/move.js')).addMoveCommand,
+  rebuild: async () => (await import('./admin/rebuild.js')).addRebuildCommand,
+  fsck: async () => (await import('./admin/fsck.js')).addFsckCommand,
   completion: async () => {
     const { addCompletionCommand } = await import('./manual/completion.js');
     return (program) => addCompletionCommand(program, () => createProgram(undefined));

@@ -6,7 +6,7 @@ import { type BlobHash, formatHash, hashKey, toDigest } from '../base/digest.js'
 import type { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { parseCount, parseDigest } from './command/format.js';
+import { parseCount, parseDigest } from './terminal/format.js';
 import { readLines, standardInput, wrongLine } from './terminal/read-lines.js';
 
 interface Item {

@@ -3,10 +3,10 @@
 import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { type BlobHash, formatHash } from '../base/digest.js';
-import type { Pin, RetentionClient } from '../client/retention-client.js';
+import type { Pin, RetentionClient } from '../client/services/retention-client.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { formatPath } from './command/format.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
+import { formatPath } from './terminal/format.js';
 
 export function addPinCommand(program: Command): void {
   const pin = program.command('pin').description('keep blobs under a name: add, ls (also without saying so), rm');

@@ -5,15 +5,15 @@ import type { BlobSource } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { PutOutcome, PutSummary } from '../client/put-many.js';
+import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { addCopiesOption, type CopiesFlags, copiesOf } from './command/copies-option.js';
-import { digestJson, formatBytes, formatDigest } from './command/format.js';
 import { copyFile, tellChanged } from './files/changed-file.js';
-import { fileChunks, unreadable } from './files/file-chunks.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { readSmallFile } from './files/small-file.js';
 import { spoolStdin, type TemporaryFile } from './files/stdin-file.js';
+import { fileChunks, unreadable } from './terminal/file-chunks.js';
+import { digestJson, formatBytes, formatDigest } from './terminal/format.js';
 import { OrderedLines } from './terminal/ordered-lines.js';
 import { openText, readLines } from './terminal/read-lines.js';
 

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { type BlobHash, formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { inRunsOf } from '../client/wire.js';
+import { inRunsOf } from '../client/transport/wire.js';
 import { absent } from './command/absent.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';

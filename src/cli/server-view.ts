@@ -1,8 +1,8 @@
 // A running server as the registry of kinds reads it.
 
 import type { CairnClient } from '../client/cairn-client.js';
-import type { StoreView } from '../retain/data-kind.js';
-import { keptBlobs } from './move-blobs.js';
+import type { StoreView } from '../store/gc/data-kind.js';
+import { keptBlobs } from './admin/move-blobs.js';
 
 export async function viewOf(client: CairnClient, signal: AbortSignal): Promise<StoreView> {
   const retention = await client.retention();

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { resolveRange } from '../base/range.js';
-import { sliceBytes } from '../blake3/slice/slice-walk.js';
+import { sliceBytes } from '../lib/blake3/slice/slice-walk.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
 import { parseRange } from './command/range-argument.js';

@@ -6,7 +6,7 @@ import { toDigest } from '../base/digest.js';
 import { absent } from './command/absent.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
-import { digestJson, formatDigest } from './command/format.js';
+import { digestJson, formatDigest } from './terminal/format.js';
 
 interface StatFlags {
   readonly checked?: boolean;

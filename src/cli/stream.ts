@@ -4,11 +4,11 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { StreamClient, StreamStatus } from '../client/stream-client.js';
+import type { StreamClient, StreamStatus } from '../client/services/stream-client.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { digestJson, formatDigest, formatPath, parseCount } from './command/format.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
+import { digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
 
 interface PublishFlags {
   readonly type?: string;

@@ -4,11 +4,11 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import type { KeepRule } from '../base/keep-rule.js';
-import type { NamedTree, NamedTreeClient } from '../client/named-tree-client.js';
+import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
 import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { formatPath, parseCount } from './command/format.js';
 import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
+import { formatPath, parseCount } from './terminal/format.js';
 
 export function addTreesCommand(program: Command): void {
   const trees = program

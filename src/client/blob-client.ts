@@ -3,28 +3,21 @@
 // or with what the caller's own source threw; `unavailable` if the server cannot be reached.
 
 import type { Transport } from '@connectrpc/connect';
+import { interruptible, refuseWhenCanceled } from '../base/async/interruptible.js';
 import type { BlobSource, BlobStat, NamedBlob, WriteResult } from '../base/blob-store.js';
 import { concatBytes, slicesOf } from '../base/bytes.js';
 import { type BlobHash, type Digest, digestKey, formatHash, isHashText, parseHash, toDigest } from '../base/digest.js';
 import { withFlag2 } from '../base/envelope.js';
 import { CairnError } from '../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../base/expected-blob.js';
-import { interruptible, refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { type ByteRange, resolveRange } from '../base/range.js';
-import type { HashEngine } from '../blake3/hash-engine.js';
+import type { HashEngine } from '../lib/blake3/hash-engine.js';
 import { arrayArgument, blobArgument, type HashInput, hashArgument, isExactDigest } from './arguments.js';
-import { batchRead, batchWrite } from './batch.js';
-import type { BlobConnection } from './blob-connection.js';
-import { packBlobs, packedParts } from './blob-pack.js';
-import { called } from './called.js';
-import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
-import { download } from './download.js';
-import { isBrokenConnection, sourceError, toCairnError } from './error-codes.js';
-import { decodeTreeCheck, encodeBytes } from './message.js';
-import type { NamedTreeClient } from './named-tree-client.js';
-import { type MissingOptions, negotiate } from './negotiate.js';
-import { PendingCalls } from './pending-calls.js';
+import { batchRead, batchWrite } from './blobs/batch.js';
+import { packBlobs, packedParts } from './blobs/blob-pack.js';
+import { download } from './blobs/download.js';
+import { type MissingOptions, negotiate } from './blobs/negotiate.js';
 import {
   type PutCalls,
   type PutItem,
@@ -32,11 +25,18 @@ import {
   type PutPack,
   type PutSummary,
   putMany,
-} from './put-many.js';
-import type { RangeOptions, ReadOptions } from './read-options.js';
-import type { Services } from './services.js';
-import type { StoredTree } from './stored-tree.js';
-import { decodeDigest, inRunsOf } from './wire.js';
+} from './blobs/put-many.js';
+import type { StoredTree } from './blobs/stored-tree.js';
+import { type BytesInput, bytesArgument, type ContentInput, sourceArgument } from './content-argument.js';
+import { PendingCalls } from './pending-calls.js';
+import type { NamedTreeClient } from './services/named-tree-client.js';
+import type { Services } from './services/services.js';
+import type { BlobConnection } from './transport/blob-connection.js';
+import { called } from './transport/called.js';
+import { isBrokenConnection, sourceError, toCairnError } from './transport/error-codes.js';
+import { decodeTreeCheck, encodeBytes } from './transport/message.js';
+import type { RangeOptions, ReadOptions } from './transport/read-options.js';
+import { decodeDigest, inRunsOf } from './transport/wire.js';
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
@@ -104,7 +104,7 @@ export class BlobClient {
   readonly #connection: BlobConnection;
   readonly #hashEngine: HashEngine;
   #services: Promise<Services> | undefined;
-  #provenRange: Promise<typeof import('./proven-range.js')> | undefined;
+  #provenRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
   constructor({ connection, hashEngine }: BlobClientParts) {
     this.#connection = connection;
@@ -113,7 +113,7 @@ export class BlobClient {
 
   /** The generated clients, which are loaded when the first one is needed. */
   protected services(): Promise<Services> {
-    this.#services ??= Promise.all([import('./services.js'), this.generated()]).then(
+    this.#services ??= Promise.all([import('./services/services.js'), this.generated()]).then(
       ([{ createServices }, transport]) => createServices(transport),
     );
     return this.#services;
@@ -299,13 +299,13 @@ export class BlobClient {
    * All of them are proven. Throws `invalid_argument` if the blob is no manifest, and otherwise fails as `get` does.
    */
   async *getFile(manifest: HashInput, options: RangeOptions = {}): AsyncGenerator<Uint8Array> {
-    const { manifestFile } = await import('./manifest-file.js');
+    const { manifestFile } = await import('./blobs/manifest-file.js');
     yield* manifestFile(this, hashArgument(manifest, 'manifest'), options);
   }
 
   /** Loaded when the first proof is needed, and remembered, since each `import` takes a while. */
-  #proofs(): Promise<typeof import('./proven-range.js')> {
-    this.#provenRange ??= import('./proven-range.js');
+  #proofs(): Promise<typeof import('./blobs/proven-range.js')> {
+    this.#provenRange ??= import('./blobs/proven-range.js');
     return this.#provenRange;
   }
 
@@ -448,7 +448,7 @@ export class BlobClient {
 
   /** Trees that have names. */
   async namedTrees(): Promise<NamedTreeClient> {
-    const { NamedTreeClient } = await import('./named-tree-client.js');
+    const { NamedTreeClient } = await import('./services/named-tree-client.js');
     return new NamedTreeClient(await this.generated());
   }
 
@@ -457,7 +457,7 @@ export class BlobClient {
    * looked up once, so everything read afterwards belongs to one tree. Throws `not_found` if there is no such tree.
    */
   async tree(reference: HashInput, { signal }: CallOptions = {}): Promise<StoredTree> {
-    const { StoredTree } = await import('./stored-tree.js');
+    const { StoredTree } = await import('./blobs/stored-tree.js');
     return StoredTree.open(this, await this.#rootOf(reference, signal), signal);
   }
 

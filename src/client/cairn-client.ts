@@ -2,15 +2,15 @@
 
 import { type Clock, systemClock } from '../base/clock.js';
 import { type Random, systemRandom } from '../base/random.js';
-import { hashEngine } from '../blake3/hasher.js';
+import { hashEngine } from '../lib/blake3/hasher.js';
 import type { KvStore } from '../meta/kv.js';
 import type { HashInput } from './arguments.js';
 import type { CallOptions, LocatedStat } from './blob-client.js';
-import type { BlockClient } from './block-client.js';
-import type { EventClient } from './event-client.js';
 import { ManagingClient } from './managing-client.js';
 import type { ClientTransport } from './node-transport.js';
-import type { StreamClient } from './stream-client.js';
+import type { BlockClient } from './services/block-client.js';
+import type { EventClient } from './services/event-client.js';
+import type { StreamClient } from './services/stream-client.js';
 
 export class CairnClient extends ManagingClient {
   readonly #connection: ClientTransport;
@@ -31,7 +31,7 @@ export class CairnClient extends ManagingClient {
 
   /** The server's metadata, for admins. It can be used until this client is closed. `withAccounts`: see `RemoteKvParts`. */
   async metadata({ withAccounts }: { readonly withAccounts?: boolean } = {}): Promise<KvStore> {
-    const { RemoteKv } = await import('./remote-kv.js');
+    const { RemoteKv } = await import('./services/remote-kv.js');
     return new RemoteKv({
       transport: await this.generated(),
       call: this.#connection.call,
@@ -44,19 +44,19 @@ export class CairnClient extends ManagingClient {
 
   /** Files of numbered blocks. */
   async blocks(): Promise<BlockClient> {
-    const { BlockClient } = await import('./block-client.js');
+    const { BlockClient } = await import('./services/block-client.js');
     return new BlockClient(await this.generated());
   }
 
   /** Live streams. */
   async streams(): Promise<StreamClient> {
-    const { StreamClient } = await import('./stream-client.js');
+    const { StreamClient } = await import('./services/stream-client.js');
     return new StreamClient(await this.#reconnecting());
   }
 
   /** What happens on the server, or in its cluster. */
   async events(): Promise<EventClient> {
-    const { EventClient } = await import('./event-client.js');
+    const { EventClient } = await import('./services/event-client.js');
     return new EventClient(await this.#reconnecting());
   }
 

@@ -1,8 +1,8 @@
 // A client that uses Node's connections. It is not in client.ts, so that commands need not load everything that client.ts does.
 
 import { CairnClient } from './cairn-client.js';
-import type { ConnectOptions } from './connect-options.js';
 import { openNodeTransport } from './node-transport.js';
+import type { ConnectOptions } from './transport/connect-options.js';
 
 /**
  * A client of the server at `http://HOST:PORT` (or https), perhaps below a path. If there are

@@ -6,11 +6,7 @@ import { CairnError } from '../base/errors.js';
 import { failedToConnect } from '../base/failed-to-connect.js';
 import { limits } from '../base/limits.js';
 import { type Random, systemRandom } from '../base/random.js';
-import { type Address, addressOf } from './address.js';
-import { Attempts, isForOthers } from './attempts.js';
-import type { BlobConnection } from './blob-connection.js';
-import type { ConnectOptions } from './connect-options.js';
-import { isBrokenConnection } from './error-codes.js';
+import { upload } from './blobs/upload.js';
 import {
   type Answer,
   type GrpcCalls,
@@ -19,10 +15,14 @@ import {
   type StreamedCall,
 } from './grpc/grpc-connection.js';
 import { readRange, readSlice } from './grpc/read-range.js';
-import { isRepeatable } from './methods.js';
 import { closedError } from './pending-calls.js';
+import { type Address, addressOf } from './transport/address.js';
+import { Attempts, isForOthers } from './transport/attempts.js';
+import type { BlobConnection } from './transport/blob-connection.js';
+import type { ConnectOptions } from './transport/connect-options.js';
+import { isBrokenConnection } from './transport/error-codes.js';
+import { isRepeatable } from './transport/methods.js';
 import { TransportLease } from './transport-lease.js';
-import { upload } from './upload.js';
 
 export interface ClientTransport extends BlobConnection, GrpcCalls {}
 

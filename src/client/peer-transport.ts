@@ -5,10 +5,10 @@ import type { Clock } from '../base/clock.js';
 import { CairnError, errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Span, Tracer } from '../base/tracer.js';
-import { addressOf } from './address.js';
-import type { ConnectOptions } from './connect-options.js';
 import { type Answer, GrpcConnection, type KnownProtocol, type StreamedCall } from './grpc/grpc-connection.js';
 import { type ClientTransport, transfersOver } from './node-transport.js';
+import { addressOf } from './transport/address.js';
+import type { ConnectOptions } from './transport/connect-options.js';
 
 export interface PeerTransportOptions extends Pick<ConnectOptions, 'ca' | 'cert' | 'key'> {
   /** The token that this node presents now. */

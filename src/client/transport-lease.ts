@@ -5,9 +5,9 @@
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
-import type { Call } from './blob-connection.js';
-import { toCairnError } from './error-codes.js';
-import { decodeTransportDetails, encodeBytes } from './message.js';
+import type { Call } from './transport/blob-connection.js';
+import { toCairnError } from './transport/error-codes.js';
+import { decodeTransportDetails, encodeBytes } from './transport/message.js';
 
 /** Only gRPC, by its number in `zako.v1.net.Protocol`. */
 const supportedProtocols = Uint8Array.of(0);

@@ -4,11 +4,11 @@
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import type { StewardCalls } from './coordinator-calls.js';
+import { Stewardship, type StewardshipParts } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
 import type { ClusterNode, NodeDescription } from './node-rows.js';
 import { type Nodes, noNode } from './nodes.js';
-import type { StewardCalls } from './steward-calls.js';
-import { Stewardship, type StewardshipParts } from './stewardship.js';
 
 export interface ClusterMemberParts extends StewardshipParts {
   readonly nodes: Nodes;

@@ -2,9 +2,9 @@
 
 import { absent, prefixRange, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
+import { stewardKey } from './coordinator-election.js';
 import { nodesPrefix } from './node-rows.js';
 import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
-import { stewardKey } from './stewardship.js';
 
 /** May be called again. */
 export async function becomeFirstOfMany(kv: KvStore): Promise<void> {

@@ -1,11 +1,11 @@
 // The nodes of a cluster as the metadata has them, and the commands that change that. Every node has all of them in memory, so any
 // node does for any command about any other.
 
+import { untilTrue } from '../base/async/until-true.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
-import { untilTrue } from '../base/until-true.js';
 import { untilCommitted } from '../meta/commit-retry.js';
 import type { FollowedRows } from '../meta/followed-rows.js';
 import { textKey, unchanged } from '../meta/keys.js';

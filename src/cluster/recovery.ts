@@ -1,12 +1,12 @@
 // Checks chunks by reading them whole, since the store verifies every block that it reads. In a cluster all copies are read, and
 // those mended that need it. One task runs at a time, the most urgent first; completed tasks are remembered for a while.
 
+import { refuseWhenCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
 import { type BlobHash, hashHex } from '../base/digest.js';
 import { CairnError, errorCode } from '../base/errors.js';
-import { refuseWhenCanceled } from '../base/interruptible.js';
 import { limits } from '../base/limits.js';
 import { type Random, uniqueName } from '../base/random.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';

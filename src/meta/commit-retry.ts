@@ -1,6 +1,6 @@
 // Optimistic updates: read, decide, and write unless another writer was faster; repeated up to a limit.
 
-import { backoff } from '../base/backoff.js';
+import { backoff } from '../base/async/backoff.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';

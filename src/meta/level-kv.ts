@@ -3,7 +3,7 @@
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { LevelDbOptions } from '../base/node/level-db.js';
+import type { LevelDbOptions } from '../lib/leveldb/level-db.js';
 import type { KvCommand, KvEntry } from './apply-entries.js';
 import {
   checkKey,

@@ -3,8 +3,8 @@
 import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { limits } from '../base/limits.js';
-import { LevelDb, type LevelDbOptions, type LevelReader } from '../base/node/level-db.js';
-import { nodeFileSystem, privateFileSystem, promptReads } from '../log/node-file-system.js';
+import { LevelDb, type LevelDbOptions, type LevelReader } from '../lib/leveldb/level-db.js';
+import { nodeFileSystem, privateFileSystem, promptReads } from '../lib/log/node-file-system.js';
 import type { RowDb, RowReader } from './row-db.js';
 
 /** Makes the database if there is none. Throws `unavailable` while another process has it open, `corrupt` if it is damaged. */

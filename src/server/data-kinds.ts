@@ -2,23 +2,23 @@
 // test/server/data-kinds.integration.test.ts runs every operation over every kind here.
 
 import { formatHash, hashHex, parseHash, toHash } from '../base/digest.js';
-import { blockRoots } from '../block/block-roots.js';
-import { blockKeys, decodeBlockVersion } from '../block/block-rows.js';
-import { fileRoots, uploadRoots } from '../file/file-roots.js';
-import { decodeFileRow } from '../file/file-rows.js';
 import { keyText, prefixRange } from '../meta/keys.js';
 import type { KeyValue } from '../meta/kv.js';
-import { decodeTreeName } from '../named-tree/tree-name-rows.js';
-import { treeRoots } from '../named-tree/tree-roots.js';
-import { pinRoots } from '../pin/pin-roots.js';
-import { decodePin, pinKeys } from '../pin/pin-rows.js';
-import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../reference/lfs-rows.js';
-import { decodeReference, isReference } from '../reference/reference.js';
-import { decodeTarget } from '../reference/target.js';
-import { type DataKind, DataKinds, type StoreView } from '../retain/data-kind.js';
-import { rootRows } from '../retain/root-rows.js';
-import { streamRoots } from '../stream/stream-roots.js';
-import { decodeStream, streamKeys } from '../stream/stream-rows.js';
+import { blockRoots } from '../names/block/block-roots.js';
+import { blockKeys, decodeBlockVersion } from '../names/block/block-rows.js';
+import { fileRoots, uploadRoots } from '../names/file/file-roots.js';
+import { decodeFileRow } from '../names/file/file-rows.js';
+import { pinRoots } from '../names/pin/pin-roots.js';
+import { decodePin, pinKeys } from '../names/pin/pin-rows.js';
+import { decodeLfsObject, lfsKeys, lfsPrefix, lfsRoots } from '../names/reference/lfs-rows.js';
+import { decodeReference, isReference } from '../names/reference/reference.js';
+import { decodeTarget } from '../names/reference/target.js';
+import { streamRoots } from '../names/stream/stream-roots.js';
+import { decodeStream, streamKeys } from '../names/stream/stream-rows.js';
+import { decodeTreeName } from '../names/tree/tree-name-rows.js';
+import { treeRoots } from '../names/tree/tree-roots.js';
+import { type DataKind, DataKinds, type StoreView } from '../store/gc/data-kind.js';
+import { rootRows } from '../store/gc/root-rows.js';
 
 /** Lists the rows with a prefix by name, by default the rest of the key. Neighbors of the same name are one item. */
 function listRows(

@@ -1,6 +1,6 @@
 // Drains ports: they accept nothing new, calls under way have some time to end, and the rest is broken off.
 
-import type { Port } from '../api/port/port.js';
+import type { Port } from '../api/listener/protocol-listener.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';

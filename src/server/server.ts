@@ -2,26 +2,26 @@
 
 import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
-import type { Logger } from '../api/logger.js';
-import { isLoopback } from '../api/port/guard.js';
-import { createListener, type Listener } from '../api/port/listener.js';
-import { createPort, type Port } from '../api/port/port.js';
+import { createListener, type Listener } from '../api/listener/acceptor.js';
+import { isLoopback } from '../api/listener/origin-check.js';
+import { createPort, type Port } from '../api/listener/protocol-listener.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
 import { commandName } from '../base/node/command-name.js';
 import { systemRandom } from '../base/random.js';
-import { type Composition, compose } from './compose.js';
-import { refuseGateways } from './compose-gateways.js';
-import type { Face, ServerConfig } from './config.js';
+import { refuseGateways } from './compose/gateways.js';
+import { type Composition, compose } from './compose/main-thread.js';
+import type { Face, ServerConfig } from './config/config.js';
+import { createLogger } from './config/logger.js';
+import { isOutOfReach, nodeUrl } from './config/node-url.js';
+import { type OpenedTls, openTls } from './config/tls.js';
 import { drainPorts } from './drain.js';
-import { FaceWorkers } from './face-workers.js';
 import { StartingPorts } from './health/starting-ports.js';
 import { listenOn } from './listen-on.js';
-import { createLogger } from './logger.js';
-import { isOutOfReach, nodeUrl } from './node-url.js';
-import { openTracing, type Tracing, tracedListeners } from './open-tracing.js';
-import { type OpenedTls, openTls } from './tls.js';
-import { listenForTunnels, type TunnelEnds } from './tunnel.js';
+import { openTracing, type Tracing, tracedListeners } from './open/open-tracing.js';
+import { FaceWorkers } from './request-workers.js';
+import { listenForTunnels, type TunnelEnds } from './threads/forwarding-sockets.js';
 
 export interface RunningServer {
   /** What it listens on, with the ports it was given, in the order of the configuration. */

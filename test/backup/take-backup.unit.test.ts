@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import type { BackupSource } from '../../src/backup/take-backup.js';
 import { formatHash, hashesEqual } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { buildTree } from '../../src/tree/build-tree.js';
+import { buildTree } from '../../src/format/tree/build-tree.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   backUp,
   contentsOf,

@@ -15,7 +15,7 @@ import {
   toHex,
 } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { hashBytes } from '../../src/blake3/hasher.js';
+import { hashBytes } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
 
 const hex = 'af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262';

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   bundledCairn,
   type CairnServerProcess,

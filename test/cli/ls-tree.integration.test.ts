@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnClient, connect } from '../../src/client/client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { uploadTree } from '../support/upload-tree.js';
 

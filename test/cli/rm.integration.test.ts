@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 
 const work = mkdtempSync(join(tmpdir(), 'cairn-rm-'));

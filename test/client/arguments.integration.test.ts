@@ -4,9 +4,9 @@ import { Readable } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { runInNewContext } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import * as browser from '../../src/client/browser.js';
 import { type CairnClient, connect, digestBlob, FileClient, formatHash } from '../../src/client/client.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { type Served, serve } from '../support/served.js';
 import { uploadTree } from '../support/upload-tree.js';
 

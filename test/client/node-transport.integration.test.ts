@@ -7,12 +7,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { envelopeOf } from '../../src/base/envelope.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { batchWrite } from '../../src/client/batch.js';
-import { packBlobs } from '../../src/client/blob-pack.js';
-import type { ConnectOptions } from '../../src/client/connect-options.js';
+import { batchWrite } from '../../src/client/blobs/batch.js';
+import { packBlobs } from '../../src/client/blobs/blob-pack.js';
 import { type ClientTransport, openNodeTransport } from '../../src/client/node-transport.js';
+import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
 import { BatchWriteResponseSchema } from '../../src/gen/cairn/v1/blob_service_pb.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 
 const read = '/cairn.v1.BlobService/Stat';
 const change = '/cairn.v1.BlobService/Delete';

@@ -3,9 +3,9 @@
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import { connect } from '../../src/client/client.js';
 import { RemoteStore } from '../../src/client/remote-store.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { blobStoreSuite } from '../conformance/blob-store.js';
 import type { OpenedStore } from '../conformance/blob-store-kit.js';
 import { serve } from '../support/served.js';

@@ -12,8 +12,8 @@ import {
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import { parseChunking } from '../../src/server/parse-settings.js';
+import { parseChunking } from '../../src/server/config/parse-settings.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { basic } from '../support/accounts.js';
 import type { CertificateFile } from '../support/certificates.js';
 import { startCuttingProxy } from '../support/cutting-proxy.js';

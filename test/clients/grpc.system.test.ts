@@ -4,8 +4,8 @@
 import { join } from 'node:path';
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../src/gen/cairn/v1/blob_service_pb.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { freshBlob } from '../conformance/wire-blobs.js';
 import { type Served, serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';

@@ -1,7 +1,7 @@
 // The clients for TypeScript, Python and Go do the same steps, with servers that fail as `sdk/cases.json` says, and must see the same.
 
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../../src/cas/memory-store.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { useAuthority } from '../support/certificates.js';
 import { serve } from '../support/served.js';
 import { describeWith } from '../support/shared.js';

@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import { emptyDigest } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   blobOf,
   codeOf,

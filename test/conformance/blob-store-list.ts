@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import { type BlobHash, emptyDigest, hashHex, toHash } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { blobOf, edgeSizes, itOn, listAll, type StoreUnderTest } from './blob-store-kit.js';
 
 const lowest = toHash(new Uint8Array(32));

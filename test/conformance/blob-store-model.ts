@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { BlobHandle, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, hashHex, toHash } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit, type SeededRandom } from '../support/random.js';
 import {

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { expect } from 'vitest';
 import type { BlobHandle } from '../../src/base/blob-store.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 import {
   blobOf,

@@ -5,7 +5,7 @@ import type { BlobStore, NamedBlob } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   blobOf,
   codeOf,

@@ -5,7 +5,7 @@ import type { BlobSource, BlobStore } from '../../src/base/blob-store.js';
 import { type Digest, emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { randomSplit, seededRandom } from '../support/random.js';
 import {
   blobOf,

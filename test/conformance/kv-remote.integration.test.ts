@@ -1,6 +1,6 @@
 // The metadata suite over MetaService, so over the whole way from a client to a server's store and back.
 
-import { MemoryStore } from '../../src/cas/memory-store.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { serve } from '../support/served.js';
 import { kvSuite } from './kv.js';
 import { openRemoteKv } from './kv-kit.js';

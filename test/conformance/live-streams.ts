@@ -3,15 +3,15 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { hashesEqual } from '../../src/base/digest.js';
 import { errorCode } from '../../src/base/errors.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
-import type { LiveStreams, StreamPart } from '../../src/stream/live-streams.js';
-import type { PlacedRecord } from '../../src/stream/stream-reader.js';
-import type { StreamRecord } from '../../src/stream/stream-record.js';
-import { streamKeys } from '../../src/stream/stream-rows.js';
-import type { StreamWriter } from '../../src/stream/stream-writer.js';
+import type { LiveStreams, StreamPart } from '../../src/names/stream/live-streams.js';
+import type { PlacedRecord } from '../../src/names/stream/stream-reader.js';
+import type { StreamRecord } from '../../src/names/stream/stream-record.js';
+import { streamKeys } from '../../src/names/stream/stream-rows.js';
+import type { StreamWriter } from '../../src/names/stream/stream-writer.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
 import { openRetained } from '../support/retained.js';
 

@@ -1,9 +1,9 @@
 // What numbered files promise, over any engine of the metadata: against lists of blocks, one for each version.
 
 import { describe, expect, it } from 'vitest';
-import { blockIndexEnd } from '../../src/block/block-tree.js';
-import type { NumberedFiles } from '../../src/block/numbered-files.js';
 import type { KvStore } from '../../src/meta/kv.js';
+import { blockIndexEnd } from '../../src/names/block/block-tree.js';
+import type { NumberedFiles } from '../../src/names/block/numbered-files.js';
 import { itRandom } from '../support/it-random.js';
 import { openRetained } from '../support/retained.js';
 

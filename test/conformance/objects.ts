@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
-import type { ObjectStore } from '../../src/objects/object-store.js';
+import type { ObjectStore } from '../../src/lib/object-store/object-store.js';
 import { seededRandom } from '../support/random.js';
 
 export interface ObjectStoreUnderTest {

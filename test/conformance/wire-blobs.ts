@@ -2,9 +2,9 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { Digest } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import type { DigestSchema } from '../../src/gen/zako/v1/digest/digest_pb.js';
 import type { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../support/random.js';
 
 export interface TestBlob {

@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type ServerConfig, serverConfig } from '../../src/server/config.js';
+import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { startServer } from '../../src/server/server.js';
 import { type WireScope, wireSuite } from './wire.js';
 

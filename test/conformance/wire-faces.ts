@@ -11,7 +11,7 @@ import {
   createNodeHttpClient,
   Http2SessionManager,
 } from '@connectrpc/connect-node';
-import { decodeText, encodeText } from '../../src/api/rpc/web-text.js';
+import { decodeText, encodeText } from '../../src/api/rpc/call/web-text.js';
 
 export interface Face {
   readonly name: string;

@@ -1,8 +1,8 @@
 // Puts blobs and the nodes of trees where a caller's server has them.
 
 import type { BlobHash } from '../../src/base/digest.js';
-import { buildTree } from '../../src/tree/build-tree.js';
-import type { TreeItem } from '../../src/tree/tree-item.js';
+import { buildTree } from '../../src/format/tree/build-tree.js';
+import type { TreeItem } from '../../src/format/tree/tree-item.js';
 import { sorted } from '../support/trees.js';
 import { namedBlob, type TestBlob } from './wire-blobs.js';
 import type { WireCaller } from './wire-caller.js';

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { keepBusy } from '../support/busy-client.js';
 import { runCairn } from '../support/cairn-process.js';

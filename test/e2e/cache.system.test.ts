@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { type Chaos, itChaos } from '../support/it-random.js';
 import { RaftProcesses } from '../support/raft-processes.js';

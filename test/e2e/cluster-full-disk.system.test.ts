@@ -3,8 +3,8 @@
 import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import { connect } from '../../src/client/connect.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 import { seededRandom } from '../support/random.js';

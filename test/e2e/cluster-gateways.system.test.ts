@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import { expect, it } from 'vitest';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import { connect } from '../../src/client/connect.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { withDirectory } from '../support/local-store.js';
 import { RaftProcesses } from '../support/raft-processes.js';
 

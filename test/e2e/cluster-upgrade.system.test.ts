@@ -7,9 +7,9 @@ import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 
 import { formatHash } from '../../src/base/digest.js';
-import type { AccountClient } from '../../src/client/account-client.js';
 import { connect } from '../../src/client/connect.js';
-import type { ConnectOptions } from '../../src/client/connect-options.js';
+import type { AccountClient } from '../../src/client/services/account-client.js';
+import type { ConnectOptions } from '../../src/client/transport/connect-options.js';
 import { password } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { countUnsettled, findMissing, findWrongCopies } from '../support/cluster-copies.js';

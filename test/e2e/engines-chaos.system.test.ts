@@ -2,7 +2,7 @@
 // are killed or hang, and the road to the bucket is bad. Whatever was answered must hold.
 
 import { expect } from 'vitest';
-import { cairnServer, type LocalProcess } from '../../src/cli/local-process.js';
+import { cairnServer, type LocalProcess } from '../../src/cli/demo/local-process.js';
 import { connect } from '../../src/client/connect.js';
 import { bundledCairn } from '../support/cairn-process.js';
 import { findMissing } from '../support/cluster-copies.js';

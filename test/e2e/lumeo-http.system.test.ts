@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { lumeoNames } from '../../src/api/error-map.js';
+import { lumeoNames } from '../../src/api/common/error-map.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 import { type Answered, ask } from '../support/http-client.js';
 import { type Block, misfits, readLumeoDocument } from '../support/lumeo-document.js';

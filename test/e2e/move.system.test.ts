@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest';
 import type { Digest } from '../../src/base/digest.js';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
-import { cairnServer } from '../../src/cli/local-process.js';
+import { cairnServer } from '../../src/cli/demo/local-process.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
 import { bundledCairn, type Finished, finished, runCairn, spawnCairn } from '../support/cairn-process.js';

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import { connect } from '../../src/client/connect.js';
 import { FileClient } from '../../src/client/files/file-client.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { withDirectory } from '../support/local-store.js';
 import { browserPath, buildPage, openPage, startBrowser } from '../support/open-page.js';
 import { serve } from '../support/served.js';

@@ -3,8 +3,8 @@
 import { type IncomingMessage, request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import { connect } from '../../src/client/connect.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { browserProgram, servePage, whileOpen } from '../support/browser.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';

@@ -2,8 +2,8 @@
 // is more than LevelDB should lose. Applying may be made slow, and may be made to fail.
 
 import type { CairnError } from '../../src/base/errors.js';
-import type { IndexChange, IndexDb, IndexHome } from '../../src/cas/rows/index-db.js';
-import type { LogPosition } from '../../src/log/record.js';
+import type { LogPosition } from '../../src/lib/log/record.js';
+import type { IndexChange, IndexDb, IndexHome } from '../../src/store/cas/rows/index-db.js';
 import { MemoryIndex } from '../support/memory-index.js';
 import type { SeededRandom } from '../support/random.js';
 

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import type { Durability } from '../../src/base/blob-store.js';
 import type { Clock } from '../../src/base/clock.js';
-import type { LocalStore } from '../../src/cas/local-store.js';
-import { openLocalStore } from '../../src/cas/open-local-store.js';
+import type { LocalStore } from '../../src/store/cas/local-store.js';
+import { openLocalStore } from '../../src/store/cas/open-local-store.js';
 import { FaultFileSystem } from '../support/fault-file-system.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';
 import { IndexDisk } from './index-disk.js';

@@ -3,7 +3,7 @@
 // process that uses it can be killed: what it has asked for and not got yet never happens, and its locks are free.
 
 import { setImmediate } from 'node:timers/promises';
-import type { FileLock, FileSystem, OpenFile } from '../../src/log/file-system.js';
+import type { FileLock, FileSystem, OpenFile } from '../../src/lib/log/file-system.js';
 import type { SeededRandom } from '../support/random.js';
 
 export async function loiter(random: SeededRandom): Promise<void> {

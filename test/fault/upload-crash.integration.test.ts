@@ -2,15 +2,15 @@
 // What was answered is durable: the session goes on at its offset, and the file has the bytes that were sent.
 
 import { describe, expect } from 'vitest';
-import { ByteBudget } from '../../src/base/byte-budget.js';
-import { StagingFiles } from '../../src/cas/files/staging-files.js';
-import type { Chunking } from '../../src/chunk/chunking.js';
-import { FileService } from '../../src/file/file-service.js';
-import { UploadSessions } from '../../src/file/upload-sessions.js';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
+import type { Chunking } from '../../src/format/chunk/chunking.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowChange, RowDb } from '../../src/meta/row-db.js';
+import { FileService } from '../../src/names/file/file-service.js';
+import { UploadSessions } from '../../src/names/file/session/upload-sessions.js';
+import { StagingFiles } from '../../src/store/cas/files/staging-files.js';
 import { bytesOf, streamOf } from '../support/file-service.js';
 import { withinAMinute } from '../support/hang.js';
 import { itRandom } from '../support/it-random.js';

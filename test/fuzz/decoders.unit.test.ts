@@ -6,27 +6,12 @@ import { parseAuthorization } from '../../src/api/auth/credentials.js';
 import { roles } from '../../src/api/auth/principal.js';
 import { parseByteRanges } from '../../src/api/http/byte-ranges.js';
 import { fromDigestMessage } from '../../src/api/rpc/blobs/digest-message.js';
-import { TransportTokens } from '../../src/api/rpc/blobs/transport-tokens.js';
-import { decodePageToken, encodePageToken } from '../../src/api/rpc/page-token.js';
+import { decodePageToken, encodePageToken } from '../../src/api/rpc/call/page-token.js';
+import { TransportTokens } from '../../src/api/rpc/call/transport-tokens.js';
 import { formatHash, hashHex, parseHash, toDigest, toHash } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import {
-  decodeBlobRecord,
-  largeBlobRecord,
-  packedBlobRecord,
-  quarantineRecord,
-  tombstoneRecord,
-} from '../../src/cas/blob-records.js';
-import {
-  decodeRow,
-  decodeRowKey,
-  decodeState,
-  encodeRow,
-  encodeRowKey,
-  encodeState,
-} from '../../src/cas/rows/index-row.js';
-import { decodeDigest } from '../../src/client/wire.js';
+import { decodeDigest } from '../../src/client/transport/wire.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import {
   checksumOfSalt,
   decodeRecordHeader,
@@ -35,10 +20,25 @@ import {
   recordBytes,
   recordHeadBytes,
   recordHeaderBytes,
-} from '../../src/log/record.js';
-import { parseSegmentFileName, segmentFileName } from '../../src/log/segment.js';
-import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/log/segment-header.js';
-import { parseListenAddress } from '../../src/server/parse-settings.js';
+} from '../../src/lib/log/record.js';
+import { parseSegmentFileName, segmentFileName } from '../../src/lib/log/segment.js';
+import { decodeSegmentHeader, encodeSegmentHeader } from '../../src/lib/log/segment-header.js';
+import { parseListenAddress } from '../../src/server/config/parse-settings.js';
+import {
+  decodeBlobRecord,
+  largeBlobRecord,
+  packedBlobRecord,
+  quarantineRecord,
+  tombstoneRecord,
+} from '../../src/store/cas/rows/blob-records.js';
+import {
+  decodeRow,
+  decodeRowKey,
+  decodeState,
+  encodeRow,
+  encodeRowKey,
+  encodeState,
+} from '../../src/store/cas/rows/index-row.js';
 import { itRandom } from '../support/it-random.js';
 import { seededRandom } from '../support/random.js';
 import { answerOf, mutateBytes, mutateText } from './fuzzing.js';

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { PlainGets } from '../../src/api/port/plain-gets.js';
+import { PlainGets } from '../../src/api/common/plain-gets.js';
 import { hashHex } from '../../src/base/digest.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';

@@ -1,8 +1,8 @@
 // Damaged frames into a port: whoever sends them is refused, and everybody else is answered.
 
 import { afterAll, beforeAll, expect } from 'vitest';
-import { createPort, type Port } from '../../src/api/port/port.js';
-import { frameFlags, frameTypes } from '../../src/http2/protocol.js';
+import { createPort, type Port } from '../../src/api/listener/protocol-listener.js';
+import { frameFlags, frameTypes } from '../../src/lib/http2/protocol.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit } from '../support/random.js';
 import { data, frame, numbers, preface, RawHttp2, request, setting } from '../support/raw-http2.js';

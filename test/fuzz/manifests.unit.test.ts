@@ -2,11 +2,11 @@
 
 import { describe, expect } from 'vitest';
 import { type Digest, toDigest, toHash } from '../../src/base/digest.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import { parseChunkId } from '../../src/chunk/chunk.js';
-import { ManifestBuilder } from '../../src/chunk/manifest-builder.js';
-import { decodeManifestNode, encodeBranch, encodeLeaf } from '../../src/chunk/manifest-node.js';
-import { checkFileName } from '../../src/file/file-name.js';
+import { parseChunkId } from '../../src/format/chunk/chunk.js';
+import { ManifestBuilder } from '../../src/format/chunk/manifest-builder.js';
+import { decodeManifestNode, encodeBranch, encodeLeaf } from '../../src/format/chunk/manifest-node.js';
+import { checkFileName } from '../../src/names/file/file-name.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { answerOf, mutateBytes, mutateText } from './fuzzing.js';

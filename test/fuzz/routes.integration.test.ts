@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { AgentService } from '../../src/gen/cairn/v1/agent_service_pb.js';
 import { MemberService } from '../../src/gen/cairn/v1/member_service_pb.js';
-import { frameFlags, frameTypes, settingNames } from '../../src/http2/protocol.js';
+import { frameFlags, frameTypes, settingNames } from '../../src/lib/http2/protocol.js';
 import { basic, password } from '../support/accounts.js';
 import { type CairnServerProcess, startCairnServer } from '../support/cairn-process.js';
 import { withinAMinute } from '../support/hang.js';

@@ -2,7 +2,7 @@
 // that can be written and read again.
 
 import { expect } from 'vitest';
-import { encodeXml, parseXml, type XmlElement } from '../../src/objects/s3/xml.js';
+import { encodeXml, parseXml, type XmlElement } from '../../src/lib/object-store/s3/xml.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
 import { answerOf, mutateText } from './fuzzing.js';

@@ -2,9 +2,9 @@
 
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect } from 'vitest';
-import { internalMessage } from '../../src/api/error-map.js';
+import { internalMessage } from '../../src/api/common/error-map.js';
 import { formatHash } from '../../src/base/digest.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { blobOf, expectSameBytes } from '../conformance/blob-store-kit.js';
 import { itRandom } from '../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../support/random.js';

@@ -3,13 +3,13 @@
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { type DescMethod, ScalarType, toBinary, toJsonString } from '@bufbuild/protobuf';
-import { encodeHeader } from '../../src/api/tcp/header.js';
-import { type Action, messageTypes } from '../../src/api/tcp/message-types.js';
+import { encodeHeader } from '../../src/api/lmof/header.js';
+import { type Action, messageTypes } from '../../src/api/lmof/message-types.js';
 import { hashHex } from '../../src/base/digest.js';
 import { envelopeOf } from '../../src/base/envelope.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { encodeNode } from '../../src/format/tree/tree-node.js';
 import * as lmof from '../../src/gen/cairn/lmof/v2/lmof_pb.js';
-import { encodeNode } from '../../src/tree/tree-node.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { formHeaders, formOf } from '../support/multipart.js';
 import type { SeededRandom } from '../support/random.js';
 import { file, leaf } from '../support/trees.js';

@@ -5,8 +5,8 @@ import { createHash } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hashHex } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { runCairn } from '../support/cairn-process.js';
 
 /** What one write stores. */

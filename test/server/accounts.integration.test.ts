@@ -3,8 +3,8 @@
 import { request as http1Request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import { connect } from '../../src/client/client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { basic, password } from '../support/accounts.js';
 import { type Answered, type Asked, ask, type HttpVersion } from '../support/http-client.js';
 import { type Served, serve, WatchedStore } from '../support/served.js';

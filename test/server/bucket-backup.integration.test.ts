@@ -3,10 +3,10 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { openBucketBackup } from '../../src/server/backup/bucket-backup.js';
-import { serverConfig } from '../../src/server/config.js';
-import { createLogger } from '../../src/server/logger.js';
-import { rebuildBucket } from '../../src/server/rebuild.js';
+import { serverConfig } from '../../src/server/config/config.js';
+import { createLogger } from '../../src/server/config/logger.js';
+import { openBucketBackup } from '../../src/server/offline/backup/bucket-backup.js';
+import { rebuildBucket } from '../../src/server/offline/rebuild.js';
 import { backUp, contentsOf, openOriginal, openPlaceIn, restored } from '../support/backups.js';
 import { withDirectory } from '../support/local-store.js';
 import { MemoryObjectStore } from '../support/memory-object-store.js';

@@ -5,10 +5,10 @@ import { cp, mkdir, mkdtemp, open, readdir, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { exitCodes } from '../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import type { DataKind } from '../../src/retain/data-kind.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
+import type { DataKind } from '../../src/store/gc/data-kind.js';
 import { runCairn, startCairnServer } from '../support/cairn-process.js';
 import { seededRandom } from '../support/random.js';
 

@@ -10,16 +10,13 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { Code, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ByteBudget } from '../../src/base/byte-budget.js';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { systemClock } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual, hashHex } from '../../src/base/digest.js';
 import { limits } from '../../src/base/limits.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import { encodeBranch, encodeLeaf } from '../../src/chunk/manifest-node.js';
 import { connect } from '../../src/client/connect.js';
-import { refuseMissingChunks } from '../../src/file/missing-chunks.js';
-import { readFile } from '../../src/file/read-file.js';
-import { storedManifest } from '../../src/file/stored-manifest.js';
+import { encodeBranch, encodeLeaf } from '../../src/format/chunk/manifest-node.js';
+import { encodeNode } from '../../src/format/tree/tree-node.js';
 import {
   ActionCache,
   ActionResultSchema,
@@ -28,9 +25,12 @@ import {
   DirectorySchema,
   TreeSchema,
 } from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { encodeVersion, treeNameKeys } from '../../src/named-tree/tree-name-rows.js';
-import { findNeeds } from '../../src/server/fsck/check-metadata.js';
-import { encodeNode } from '../../src/tree/tree-node.js';
+import { refuseMissingChunks } from '../../src/names/file/missing-chunks.js';
+import { readFile } from '../../src/names/file/read-file.js';
+import { storedManifest } from '../../src/names/file/stored-manifest.js';
+import { encodeVersion, treeNameKeys } from '../../src/names/tree/tree-name-rows.js';
+import { findNeeds } from '../../src/server/offline/fsck/check-metadata.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { memoryKv } from '../support/accounts.js';
 import { runCairn } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';

@@ -1,10 +1,10 @@
 // What must hold after every event, whatever happened. A broken rule throws a `Violation`.
 
-import { type Configuration, isJoint } from '../../src/raft/configuration.js';
-import type { Entry } from '../../src/raft/entry.js';
-import type { Message } from '../../src/raft/message.js';
-import { quorumVote } from '../../src/raft/quorum.js';
-import type { RaftStatus, WriteBatch } from '../../src/raft/raft-core.js';
+import { type Configuration, isJoint } from '../../src/lib/raft/configuration.js';
+import type { Entry } from '../../src/lib/raft/entry.js';
+import type { Message } from '../../src/lib/raft/message.js';
+import { quorumVote } from '../../src/lib/raft/quorum.js';
+import type { RaftStatus, WriteBatch } from '../../src/lib/raft/raft-core.js';
 import type { LogImage } from './sim-disk.js';
 import { fingerprint } from './trace.js';
 

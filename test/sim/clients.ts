@@ -1,7 +1,7 @@
 // Clients of the group. Each has one operation under way at a time, on any node, and records what it called,
 // what came back, and when. A write whose outcome the client does not learn stays open in the history.
 
-import type { ProposalOutcome } from '../../src/raft/driver-parts.js';
+import type { ProposalOutcome } from '../../src/lib/raft/driver-deps.js';
 import type { SeededRandom } from '../support/random.js';
 import { Violation } from './checks.js';
 import { type Command, encodeCommand, registerValue } from './command.js';

@@ -5,8 +5,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync,
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { RaftDriver } from '../../src/raft/raft-driver.js';
-import { emptyLog, foundingGroup, joiningGroup, recoverRaft } from '../../src/raft/recovery.js';
+import { RaftDriver } from '../../src/lib/raft/raft-driver.js';
+import { emptyLog, foundingGroup, joiningGroup, recoverRaft } from '../../src/lib/raft/recovery.js';
 import type { AppliedState } from './sim-state-machine.js';
 
 export type Driver = RaftDriver<boolean, AppliedState>;
@@ -37,10 +37,10 @@ export async function mutatedImplementation(compiled: string, mutations: readonl
   try {
     writeFileSync(join(directory, 'package.json'), '{"type": "module"}');
     symlinkSync(join(compiled, 'base'), join(directory, 'base'));
-    mkdirSync(join(directory, 'raft'));
+    mkdirSync(join(directory, 'lib/raft'), { recursive: true });
     const left = new Set(mutations);
-    for (const file of readdirSync(join(compiled, 'raft')).filter((name) => name.endsWith('.js'))) {
-      let text = readFileSync(join(compiled, 'raft', file), 'utf8');
+    for (const file of readdirSync(join(compiled, 'lib/raft')).filter((name) => name.endsWith('.js'))) {
+      let text = readFileSync(join(compiled, 'lib/raft', file), 'utf8');
       for (const mutation of mutations.filter((each) => each.file === file)) {
         const pieces = text.split(mutation.find);
         if (pieces.length !== 2) {
@@ -50,10 +50,10 @@ export async function mutatedImplementation(compiled: string, mutations: readonl
         left.delete(mutation);
       }
       // The copy has no source map beside it.
-      writeFileSync(join(directory, 'raft', file), text.replace(/\n\/\/# sourceMappingURL=.*/, ''));
+      writeFileSync(join(directory, 'lib/raft', file), text.replace(/\n\/\/# sourceMappingURL=.*/, ''));
     }
     if (left.size > 0) throw new Error(`no such file: ${[...left].map(({ file }) => file).join(', ')}`);
-    const load = (file: string) => import(pathToFileURL(join(directory, 'raft', file)).href);
+    const load = (file: string) => import(pathToFileURL(join(directory, 'lib/raft', file)).href);
     const [driver, recovery] = (await Promise.all([load('raft-driver.js'), load('recovery.js')])) as [
       Pick<Implementation, 'RaftDriver'>,
       Omit<Implementation, 'RaftDriver'>,

@@ -2,9 +2,9 @@
 // faults it has, so that some runs have many of one kind. Every fault can be survived: all processes may stop,
 // but only one disk of the group is lost at a time, and the next one only when the group has replaced that one.
 
-import type { MemberChange } from '../../src/raft/config-change.js';
-import { isJoint, isVoter, membersOf } from '../../src/raft/configuration.js';
-import type { GroupState } from '../../src/raft/entry.js';
+import type { MemberChange } from '../../src/lib/raft/config-change.js';
+import { isJoint, isVoter, membersOf } from '../../src/lib/raft/configuration.js';
+import type { GroupState } from '../../src/lib/raft/entry.js';
 import type { SeededRandom } from '../support/random.js';
 import { encodeCommand } from './command.js';
 import type { EventQueue } from './event-queue.js';

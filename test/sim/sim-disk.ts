@@ -2,10 +2,10 @@
 // order. When the process or the machine stops, some of the writes under way survive: the first ones, each as a whole.
 
 import { CairnError } from '../../src/base/errors.js';
-import type { RaftStorage } from '../../src/raft/driver-parts.js';
-import type { Entry, HardState } from '../../src/raft/entry.js';
-import type { LogBase, WriteBatch } from '../../src/raft/raft-core.js';
-import type { StoredLog } from '../../src/raft/recovery.js';
+import type { RaftStorage } from '../../src/lib/raft/driver-deps.js';
+import type { Entry, HardState } from '../../src/lib/raft/entry.js';
+import type { LogBase, WriteBatch } from '../../src/lib/raft/raft-core.js';
+import type { StoredLog } from '../../src/lib/raft/recovery.js';
 import type { SeededRandom } from '../support/random.js';
 
 /** A log that can be written to. */

@@ -2,10 +2,10 @@
 // on them. What a stopped process was about to do never happens; what a paused one was about to do happens later.
 
 import type { CairnError } from '../../src/base/errors.js';
-import type { RaftDriverParts, RaftStorage } from '../../src/raft/driver-parts.js';
-import type { GroupState } from '../../src/raft/entry.js';
-import type { Message, SnapshotOffer } from '../../src/raft/message.js';
-import type { RaftLimits } from '../../src/raft/raft-options.js';
+import type { RaftDriverParts, RaftStorage } from '../../src/lib/raft/driver-deps.js';
+import type { GroupState } from '../../src/lib/raft/entry.js';
+import type { Message, SnapshotOffer } from '../../src/lib/raft/message.js';
+import type { RaftLimits } from '../../src/lib/raft/raft-options.js';
 import type { SeededRandom } from '../support/random.js';
 import type { Checks } from './checks.js';
 import type { EventQueue } from './event-queue.js';

@@ -1,9 +1,9 @@
 // A node's applied state, which outlives the node's processes: registers and the state of the group. A later sync
 // makes durable what was applied. A crash keeps what was synced, and perhaps some of the batches that follow it.
 
-import type { Configuration } from '../../src/raft/configuration.js';
-import type { RaftStateMachine } from '../../src/raft/driver-parts.js';
-import type { Entry, GroupState } from '../../src/raft/entry.js';
+import type { Configuration } from '../../src/lib/raft/configuration.js';
+import type { RaftStateMachine } from '../../src/lib/raft/driver-deps.js';
+import type { Entry, GroupState } from '../../src/lib/raft/entry.js';
 import type { SeededRandom } from '../support/random.js';
 import { decodeCommand, execute } from './command.js';
 

@@ -1,8 +1,8 @@
 // One run of the simulator: a group of nodes with the real driver, with clients and faults, for a number
 // of events. Then the faults end, and the group must make progress. The options determine the whole run.
 
-import { isJoint, membersOf } from '../../src/raft/configuration.js';
-import type { Message, SnapshotOffer } from '../../src/raft/message.js';
+import { isJoint, membersOf } from '../../src/lib/raft/configuration.js';
+import type { Message, SnapshotOffer } from '../../src/lib/raft/message.js';
 import { seededRandom } from '../support/random.js';
 import { Checks, Violation } from './checks.js';
 import { Clients } from './clients.js';

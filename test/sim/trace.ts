@@ -1,6 +1,6 @@
 // Records what happened as one number, and on request as lines. Two runs with the same seed must end with the same number.
 
-import type { Entry } from '../../src/raft/entry.js';
+import type { Entry } from '../../src/lib/raft/entry.js';
 
 export class Trace {
   #hash = 0x811c9dc5;

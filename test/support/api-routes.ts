@@ -1,15 +1,15 @@
 // Serves routes of the file API on a port of their own, with a clock that the test may choose.
 
-import { openGate } from '../../src/api/auth/gate.js';
-import type { Call } from '../../src/api/call-log.js';
+import { openGate } from '../../src/api/auth/authorizer.js';
+import type { Call } from '../../src/api/common/call-log.js';
 import { httpFace } from '../../src/api/http/http-handler.js';
-import { createMetrics } from '../../src/api/http/metrics.js';
 import { type ApiRoute, routerRows } from '../../src/api/http/v1/api-route.js';
-import { createPort } from '../../src/api/port/port.js';
+import { createPort } from '../../src/api/listener/protocol-listener.js';
+import { createMetrics } from '../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import { Outboards } from '../../src/cas/outboards/outboards.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { Outboards } from '../../src/store/cas/outboards/outboards.js';
 import { portParts, streamMemory } from './stream-memory.js';
 
 export interface ServedRoutes {

@@ -1,19 +1,19 @@
 // Backups of a store in memory, and a place for them.
 
-import { BackupPlace, type PlaceStore } from '../../src/backup/backup-place.js';
 import { type BlobReader, readerOf } from '../../src/backup/copy-blobs.js';
-import { allBlobs, Moment } from '../../src/backup/moment.js';
+import { BackupPlace, type PlaceStore } from '../../src/backup/repository.js';
 import { restoreAll } from '../../src/backup/restore-all.js';
+import { allBlobs, Moment } from '../../src/backup/snapshot.js';
 import { type BackupSource, takeBackup } from '../../src/backup/take-backup.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { everyKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { openMemoryKv, openRetained } from './retained.js';
 
 export type Original = Awaited<ReturnType<typeof openOriginal>>;

@@ -1,6 +1,6 @@
 // The checksum table of some bytes, as the log stores it.
 
-import { blockCount, writeChecksums } from '../../src/log/block-checksums.js';
+import { blockCount, writeChecksums } from '../../src/lib/log/block-checksums.js';
 
 export function checksumTable(bytes: Uint8Array): Uint8Array {
   const table = new Uint8Array(4 * blockCount(bytes.length));

@@ -3,9 +3,9 @@
 
 import { CairnError } from '../../src/base/errors.js';
 import { ClusterMember } from '../../src/cluster/cluster-member.js';
+import type { StewardCalls } from '../../src/cluster/coordinator-calls.js';
 import type { NodeStats } from '../../src/cluster/heartbeats.js';
 import { Nodes } from '../../src/cluster/nodes.js';
-import type { StewardCalls } from '../../src/cluster/steward-calls.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import type { KvStore } from '../../src/meta/kv.js';
 import { KvState } from '../../src/meta/kv-state.js';

@@ -7,7 +7,7 @@ import { projectRoot } from './project-root.js';
 
 /** Modules that are changed under test (see cheap-passwords.ts), and those that import them. */
 const translated =
-  /^(\.\.\/|server\/(compose|offline-accounts|server)\.|cli\/(account-admin|demo|main|serve|token|user)\.)/;
+  /^(\.\.\/|server\/(compose\/main-thread|offline\/offline-accounts|server)\.|cli\/(admin\/(account-admin|token|user)|demo\/demo|main|serve\/serve)\.)/;
 
 export const compiledSource = {
   name: 'compiled-source',

@@ -3,7 +3,7 @@
 // the next opening does not find them. After an error in its background work, every write fails until the next opening.
 
 import { Level } from 'level';
-import type { LevelRows } from '../../src/base/node/level-recovery.js';
+import type { LevelRows } from '../../src/lib/leveldb/level-recovery.js';
 
 export type LevelFault =
   /** The log ends in a torn record. */

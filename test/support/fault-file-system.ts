@@ -20,7 +20,7 @@
 import { dirname, join } from 'node:path';
 import { CairnError } from '../../src/base/errors.js';
 import type { DiskSpace } from '../../src/base/node/disk-space.js';
-import type { FileSystem, LockAttempt, OpenFile } from '../../src/log/file-system.js';
+import type { FileSystem, LockAttempt, OpenFile } from '../../src/lib/log/file-system.js';
 import { type SeededRandom, seededRandom } from './random.js';
 
 export type OperationName =

@@ -4,7 +4,12 @@
 import { type Clock, sleep } from '../../src/base/clock.js';
 import { CairnError } from '../../src/base/errors.js';
 import type { ByteRange } from '../../src/base/range.js';
-import type { ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../../src/objects/object-store.js';
+import type {
+  ObjectCallOptions,
+  ObjectStore,
+  ReadPart,
+  StoredObject,
+} from '../../src/lib/object-store/object-store.js';
 import type { SeededRandom } from './random.js';
 
 export interface ObjectFaults {

@@ -2,8 +2,8 @@
 
 import { createHash } from 'node:crypto';
 import { formatHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { encodeLeaf } from '../../src/chunk/manifest-node.js';
+import { encodeLeaf } from '../../src/format/chunk/manifest-node.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 
 /** The entity tag and the inline manifest of a file with these chunks. */
 export function fileHeaders(...chunks: readonly Uint8Array[]): { etag: string; 'cairn-manifest': string } {

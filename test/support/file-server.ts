@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type ServerConfig, serverConfig } from '../../src/server/config.js';
+import { type ServerConfig, serverConfig } from '../../src/server/config/config.js';
 import { type RunningServer, startServer } from '../../src/server/server.js';
 import { type Answered, type Asked, ask, type HttpVersion } from './http-client.js';
 import { answerChecker, type CheckAnswer } from './openapi.js';

@@ -1,13 +1,13 @@
 // A `FileService` over real parts: metadata in LevelDB in a directory, blobs in memory or in a given store.
 
 import { join } from 'node:path';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
-import { ByteBudget } from '../../src/base/byte-budget.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import { FileService, type FileServiceParts } from '../../src/file/file-service.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
+import { FileService, type FileServiceParts } from '../../src/names/file/file-service.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { withDirectory } from './local-store.js';
 import { withoutDeletions } from './without-deletions.js';
 

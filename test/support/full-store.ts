@@ -4,7 +4,7 @@
 import { parseHash } from '../../src/base/digest.js';
 import { connect } from '../../src/client/client.js';
 import { FileClient } from '../../src/client/files/file-client.js';
-import { serverConfig } from '../../src/server/config.js';
+import { serverConfig } from '../../src/server/config/config.js';
 import { startServer } from '../../src/server/server.js';
 import { seededRandom } from './random.js';
 import { uploadTree } from './upload-tree.js';

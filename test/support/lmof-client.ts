@@ -4,8 +4,8 @@ import type { Duplex } from 'node:stream';
 import type { Message } from '@bufbuild/protobuf';
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import type { GenMessage } from '@bufbuild/protobuf/codegenv2';
-import { decodeHeader, encodeHeader, type Header, headerBytes } from '../../src/api/tcp/header.js';
-import { type Action, messageTypes } from '../../src/api/tcp/message-types.js';
+import { decodeHeader, encodeHeader, type Header, headerBytes } from '../../src/api/lmof/header.js';
+import { type Action, messageTypes } from '../../src/api/lmof/message-types.js';
 import { type Response, ResponseSchema } from '../../src/gen/cairn/lmof/v2/lmof_pb.js';
 
 export interface Received {

@@ -1,25 +1,25 @@
 // The nodes of a cluster in one process, with stores in memory, whose connections can be cut.
 
+import { unlessCanceled } from '../../src/base/async/interruptible.js';
+import { Places } from '../../src/base/async/semaphore.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
-import { unlessCanceled } from '../../src/base/interruptible.js';
 import { limits } from '../../src/base/limits.js';
-import { Places } from '../../src/base/places.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
-import { BehindRows, behindPrefix, missedOfKey } from '../../src/replication/behind-rows.js';
-import type { ClusterMap } from '../../src/replication/cluster-map.js';
-import type { MoveParts } from '../../src/replication/fill-group.js';
-import { NodeStores } from '../../src/replication/node-stores.js';
-import { OwnStore } from '../../src/replication/own-store.js';
-import type { Placement } from '../../src/replication/placement.js';
-import { ReplicatedStore } from '../../src/replication/replicated-store.js';
-import { Tombstones } from '../../src/replication/tombstones.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import type { ClusterMap } from '../../src/store/replicated/placement/cluster-map.js';
+import type { Placement } from '../../src/store/replicated/placement/placement.js';
+import { BehindRows, behindPrefix, missedOfKey } from '../../src/store/replicated/placement/stale-marks.js';
+import { NodeStores } from '../../src/store/replicated/quorum/node-stores.js';
+import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
+import type { MoveParts } from '../../src/store/replicated/repair/backfill.js';
+import { OwnStore } from '../../src/store/replicated/replica/local-replica.js';
+import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { seededRandom } from './random.js';
 
 export interface MemoryClusterOptions {

@@ -2,10 +2,10 @@
 
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { assert, CairnError } from '../../src/base/errors.js';
-import type { BlobRow } from '../../src/cas/rows/blob-table.js';
-import type { IndexChange, IndexDb, IndexEntry } from '../../src/cas/rows/index-db.js';
-import { SegmentUsage } from '../../src/cas/segment-usage.js';
-import type { LogPosition } from '../../src/log/record.js';
+import type { LogPosition } from '../../src/lib/log/record.js';
+import type { BlobRow } from '../../src/store/cas/rows/blob-table.js';
+import type { IndexChange, IndexDb, IndexEntry } from '../../src/store/cas/rows/index-db.js';
+import { SegmentUsage } from '../../src/store/cas/rows/segment-usage.js';
 import type { SeededRandom } from './random.js';
 
 interface Batch {

@@ -1,7 +1,7 @@
 // The notes of one node, in memory.
 
 import { type BlobHash, type Digest, hashKey, toDigest } from '../../src/base/digest.js';
-import { type FoundNote, type Note, type OwnNotes, writeMissing } from '../../src/base/note-store.js';
+import { type FoundNote, type Note, type OwnNotes, writeMissing } from '../../src/base/key-record-store.js';
 
 export class MemoryNotes implements OwnNotes {
   onWritten: (note: Digest) => void = () => {};

@@ -1,11 +1,16 @@
 // An object store in memory.
 
+import { refuseWhenCanceled } from '../../src/base/async/interruptible.js';
 import { concatBytes } from '../../src/base/bytes.js';
 import { assert, CairnError } from '../../src/base/errors.js';
-import { refuseWhenCanceled } from '../../src/base/interruptible.js';
 import { limits } from '../../src/base/limits.js';
 import type { ByteRange } from '../../src/base/range.js';
-import type { ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../../src/objects/object-store.js';
+import type {
+  ObjectCallOptions,
+  ObjectStore,
+  ReadPart,
+  StoredObject,
+} from '../../src/lib/object-store/object-store.js';
 
 export class MemoryObjectStore implements ObjectStore {
   /** The bucket; several stores over the same one are like several clients of one server. */

@@ -19,7 +19,7 @@ export const installedCairn = join(projectRoot, 'bin/cairn');
 
 /** Makes the page, unless it is up to date. */
 export function buildPage(): void {
-  execFileSync(process.execPath, [join(projectRoot, 'src/page/build.js')]);
+  execFileSync(process.execPath, [join(projectRoot, 'src/web/build.js')]);
 }
 
 export function startBrowser(path: string): Promise<Browser> {

@@ -2,14 +2,14 @@
 // one queue until `deliver`, and writes wait with their node while its disk is held. Every delivered message adds a line
 // to the transcript. What a node has stored durably is kept apart from its core, so that the node can be started again.
 
-import { type ConfigChange, decodeConfigChange } from '../../src/raft/config-change.js';
-import type { Entry, GroupState } from '../../src/raft/entry.js';
-import type { Message } from '../../src/raft/message.js';
-import type { NodeId } from '../../src/raft/node-id.js';
-import { RaftCore, type WriteBatch } from '../../src/raft/raft-core.js';
-import { type RaftLimits, raftLimits } from '../../src/raft/raft-options.js';
-import type { ReadOutcome } from '../../src/raft/raft-state.js';
-import { emptyLog, foundingGroup, joiningGroup, recoverRaft, type StoredLog } from '../../src/raft/recovery.js';
+import { type ConfigChange, decodeConfigChange } from '../../src/lib/raft/config-change.js';
+import type { Entry, GroupState } from '../../src/lib/raft/entry.js';
+import type { Message } from '../../src/lib/raft/message.js';
+import type { NodeId } from '../../src/lib/raft/node-id.js';
+import { RaftCore, type WriteBatch } from '../../src/lib/raft/raft-core.js';
+import { type RaftLimits, raftLimits } from '../../src/lib/raft/raft-options.js';
+import type { ReadOutcome } from '../../src/lib/raft/raft-state.js';
+import { emptyLog, foundingGroup, joiningGroup, recoverRaft, type StoredLog } from '../../src/lib/raft/recovery.js';
 
 export interface GroupOptions {
   readonly voters: readonly NodeId[];

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
-import { nodeFileSystem } from '../../src/log/node-file-system.js';
+import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
 import { RaftNode, type RaftNodeOptions, type RaftNodeParts } from '../../src/meta/raft/raft-node.js';
 import { freePorts } from './free-ports.js';

@@ -1,9 +1,9 @@
 // Speaks HTTP/2 frame by frame, by the rules or not, for tests of servers. What the server sends is only cut into frames.
 
 import { connect, type Socket } from 'node:net';
-import { HeaderBlock, type HeaderFields } from '../../src/http2/header-block.js';
-import { Header, HeaderDecoder } from '../../src/http2/header-decoder.js';
-import { frameFlags, frameHeadBytes, frameTypes, writeUint32 } from '../../src/http2/protocol.js';
+import { HeaderBlock, type HeaderFields } from '../../src/lib/http2/header-block.js';
+import { Header, HeaderDecoder } from '../../src/lib/http2/header-decoder.js';
+import { frameFlags, frameHeadBytes, frameTypes, writeUint32 } from '../../src/lib/http2/protocol.js';
 
 export interface Frame {
   readonly type: number;

@@ -1,7 +1,7 @@
 // A store that has one small blob at hand, for as long as it is told to.
 
 import { type BlobHash, hashesEqual } from '../../src/base/digest.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
 
 export class ReadyStore extends MemoryStore {
   isReady = true;

@@ -3,9 +3,9 @@
 // a key of the metadata. The contents are computed from names, so that archives stay small.
 
 import { parseHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
 import type { FileClient } from '../../src/client/files/file-client.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { TestTree } from './upload-tree.js';
 import { uploadTree } from './upload-tree.js';

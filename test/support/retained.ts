@@ -1,16 +1,11 @@
 // Files, uploads and named trees over a store that minds what they need, all of it in memory.
 
-import { BackgroundTime } from '../../src/base/background-time.js';
+import { BackgroundTime } from '../../src/base/async/background-time.js';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
-import { ByteBudget } from '../../src/base/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { type Random, systemRandom } from '../../src/base/random.js';
-import { NumberedFiles } from '../../src/block/numbered-files.js';
-import { MemoryStaging } from '../../src/cas/memory-staging.js';
-import { MemoryStore } from '../../src/cas/memory-store.js';
-import type { Chunking } from '../../src/chunk/chunking.js';
-import { FileService } from '../../src/file/file-service.js';
-import { UploadSessions } from '../../src/file/upload-sessions.js';
+import type { Chunking } from '../../src/format/chunk/chunking.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import { textKey } from '../../src/meta/keys.js';
 import type { KvStore } from '../../src/meta/kv.js';
@@ -18,18 +13,23 @@ import { KvState } from '../../src/meta/kv-state.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import type { RowDb } from '../../src/meta/row-db.js';
-import { TreeNames } from '../../src/named-tree/tree-names.js';
-import { Pins } from '../../src/pin/pins.js';
-import { Collector, type CollectorParts } from '../../src/retain/collector.js';
-import { type KnownMetadata, type KnownMetadataPlace, MetadataWitness } from '../../src/retain/known-metadata.js';
-import { NeededBlobs } from '../../src/retain/needed-blobs.js';
-import { PartHolds, type SharedHolds, shareHolds } from '../../src/retain/part-holds.js';
-import { PromisingStore } from '../../src/retain/promising-store.js';
-import { RetainingStore, type RetainingStoreParts } from '../../src/retain/retaining-store.js';
-import { UsageMeter } from '../../src/retain/usage.js';
+import { NumberedFiles } from '../../src/names/block/numbered-files.js';
+import { FileService } from '../../src/names/file/file-service.js';
+import { UploadSessions } from '../../src/names/file/session/upload-sessions.js';
+import { Pins } from '../../src/names/pin/pins.js';
+import { LiveStreams, type LiveStreamsParts } from '../../src/names/stream/live-streams.js';
+import { streamKeys } from '../../src/names/stream/stream-rows.js';
+import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
-import { LiveStreams, type LiveStreamsParts } from '../../src/stream/live-streams.js';
-import { streamKeys } from '../../src/stream/stream-rows.js';
+import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
+import { MemoryStore } from '../../src/store/cas/memory-store.js';
+import { Collector, type CollectorParts } from '../../src/store/gc/collector.js';
+import { PartHolds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
+import { type KnownMetadata, type KnownMetadataPlace, MetadataWitness } from '../../src/store/gc/known-metadata.js';
+import { PromisingStore } from '../../src/store/gc/leasing-store.js';
+import { NeededBlobs } from '../../src/store/gc/reachability.js';
+import { RetainingStore, type RetainingStoreParts } from '../../src/store/gc/retaining-store.js';
+import { UsageMeter } from '../../src/store/gc/usage.js';
 
 /** Chunks are small, so that small files have many. */
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;

@@ -7,20 +7,26 @@ import { type Clock, sleep } from '../../src/base/clock.js';
 import { type Digest, hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import type { BucketStore } from '../../src/bucket/bucket-store.js';
-import { encodeLogObject } from '../../src/bucket/log-object.js';
-import { openBucketStore } from '../../src/bucket/open-bucket-store.js';
-import { beatPrefix, consentKey, encodeNumber, headKey, orderPrefix } from '../../src/bucket/order-rows.js';
-import type { IndexHome } from '../../src/cas/rows/index-db.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { keyName, prefixRange, textKey } from '../../src/meta/keys.js';
 import type { KvStore, Txn } from '../../src/meta/kv.js';
-import { pinRoots } from '../../src/pin/pin-roots.js';
-import { Pins } from '../../src/pin/pins.js';
-import { NeededBlobs } from '../../src/retain/needed-blobs.js';
-import { PartHolds, shareHolds } from '../../src/retain/part-holds.js';
-import { PromisingStore } from '../../src/retain/promising-store.js';
-import { RetainingStore } from '../../src/retain/retaining-store.js';
+import { pinRoots } from '../../src/names/pin/pin-roots.js';
+import { Pins } from '../../src/names/pin/pins.js';
+import type { BucketStore } from '../../src/store/bucket/bucket-store.js';
+import {
+  beatPrefix,
+  consentKey,
+  encodeNumber,
+  headKey,
+  orderPrefix,
+} from '../../src/store/bucket/format/commit-log-rows.js';
+import { encodeLogObject } from '../../src/store/bucket/format/log-object.js';
+import { openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
+import type { IndexHome } from '../../src/store/cas/rows/index-db.js';
+import { PartHolds, shareHolds } from '../../src/store/gc/holds.js';
+import { PromisingStore } from '../../src/store/gc/leasing-store.js';
+import { NeededBlobs } from '../../src/store/gc/reachability.js';
+import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../sim/linearizability.js';
 import { FaultFileSystem } from './fault-file-system.js';
 import { FaultyObjectStore, type ObjectFaults } from './faulty-object-store.js';

@@ -7,7 +7,7 @@ import type { BlobHash, Digest } from '../../src/base/digest.js';
 import { hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { SeededRandom } from './random.js';
 import { lossCodes, type SimulatedNode } from './simulated-cluster.js';
 

@@ -2,11 +2,11 @@
 
 import { concatBytes } from '../../src/base/bytes.js';
 import type { BlobHash } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { allParentsBytes, computeParents } from '../../src/blake3/slice/compute-parents.js';
-import { SliceDecoder, type WantedRange } from '../../src/blake3/slice/slice-decoder.js';
-import { SliceEncoder } from '../../src/blake3/slice/slice-encoder.js';
-import { SubtreeHasher } from '../../src/blake3/slice/subtree-hasher.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import { allParentsBytes, computeParents } from '../../src/lib/blake3/slice/compute-parents.js';
+import { SliceDecoder, type WantedRange } from '../../src/lib/blake3/slice/slice-decoder.js';
+import { SliceEncoder } from '../../src/lib/blake3/slice/slice-encoder.js';
+import { SubtreeHasher } from '../../src/lib/blake3/slice/subtree-hasher.js';
 
 const hasher = await SubtreeHasher.load();
 

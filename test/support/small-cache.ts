@@ -2,11 +2,11 @@
 
 import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
-import { Evictor } from '../../src/retain/evictor.js';
-import { shareHolds } from '../../src/retain/part-holds.js';
-import { Promises, sharePromises } from '../../src/retain/promises.js';
-import { PromisingStore } from '../../src/retain/promising-store.js';
-import { RetainingStore } from '../../src/retain/retaining-store.js';
+import { Evictor } from '../../src/store/gc/evictor.js';
+import { shareHolds } from '../../src/store/gc/holds.js';
+import { Promises, sharePromises } from '../../src/store/gc/leases.js';
+import { PromisingStore } from '../../src/store/gc/leasing-store.js';
+import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
 import { openMemoryKv } from './retained.js';

@@ -1,10 +1,10 @@
 // The budgets and the clock that limit how much memory requests take, and what else a bare port needs.
 
 import { AnonymousRequests } from '../../src/api/auth/anonymous-requests.js';
-import type { Logger } from '../../src/api/logger.js';
-import { ByteBudget } from '../../src/base/byte-budget.js';
+import { ByteBudget } from '../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { limits } from '../../src/base/limits.js';
+import type { Logger } from '../../src/base/logger.js';
 
 export interface StreamMemory {
   readonly budget: ByteBudget;

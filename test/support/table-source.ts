@@ -1,8 +1,8 @@
 // A `TableSource`, from which a table is saved, with values that the test chooses.
 
-import type { BlobTable } from '../../src/cas/rows/blob-table.js';
-import type { TableSource } from '../../src/cas/rows/table-file.js';
-import type { LogPosition } from '../../src/log/record.js';
+import type { LogPosition } from '../../src/lib/log/record.js';
+import type { BlobTable } from '../../src/store/cas/rows/blob-table.js';
+import type { TableSource } from '../../src/store/cas/rows/table-file.js';
 
 /** By default the table has all rows and hides none, and the index is up to date. */
 export function tableSource(table: BlobTable, position: LogPosition, given: Partial<TableSource> = {}): TableSource {

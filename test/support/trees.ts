@@ -1,10 +1,10 @@
 // Random directory trees, and a store for their nodes.
 
 import { type BlobHash, type Digest, hashHex, toDigest } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
-import { buildTree, type TreeRoot } from '../../src/tree/build-tree.js';
-import { comparePaths, type FileItem, type TreeItem } from '../../src/tree/tree-item.js';
-import { encodeNode, type TreeNode, type TreePart } from '../../src/tree/tree-node.js';
+import { buildTree, type TreeRoot } from '../../src/format/tree/build-tree.js';
+import { comparePaths, type FileItem, type TreeItem } from '../../src/format/tree/tree-item.js';
+import { encodeNode, type TreeNode, type TreePart } from '../../src/format/tree/tree-node.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import type { SeededRandom } from './random.js';
 
 /** Keeps nodes by hash, and records the order in which they are stored and read. */

@@ -1,11 +1,11 @@
 // Uploads trees that a test describes, without writing them to a disk first.
 
 import { type Digest, hashHex } from '../../src/base/digest.js';
-import { digestBlob } from '../../src/blake3/hasher.js';
 import type { CairnClient } from '../../src/client/cairn-client.js';
-import { buildTree } from '../../src/tree/build-tree.js';
-import { comparePaths, type TreeItem } from '../../src/tree/tree-item.js';
-import { encodeNode, type TreeNode } from '../../src/tree/tree-node.js';
+import { buildTree } from '../../src/format/tree/build-tree.js';
+import { comparePaths, type TreeItem } from '../../src/format/tree/tree-item.js';
+import { encodeNode, type TreeNode } from '../../src/format/tree/tree-node.js';
+import { digestBlob } from '../../src/lib/blake3/hasher.js';
 
 /** A file given by its content, a link given by its target, or an empty directory. */
 export type TestEntry =

@@ -1,7 +1,7 @@
 // The `Retention` of a store from which nothing is deleted.
 
 import type { KvStore } from '../../src/meta/kv.js';
-import type { Retention } from '../../src/retain/retaining-store.js';
+import type { Retention } from '../../src/store/gc/retaining-store.js';
 
 export function withoutDeletions(kv: KvStore): Retention {
   return {

@@ -4,19 +4,19 @@
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
 import type { Random } from '../../base/random.js';
 import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
-import type { Logger } from '../logger.js';
-import { AccountBook } from './account-book.js';
 import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
+import { AccountBook } from './account-store.js';
 import { Authenticator } from './authenticator.js';
-import { endDescendants } from './end-descendants.js';
+import { createGate, type Gate } from './authorizer.js';
 import { FailedLogins } from './failed-logins.js';
-import { createGate, type Gate } from './gate.js';
-import { LoginBook } from './login-book.js';
+import { LoginBook } from './login-store.js';
 import { type CheckPassword, passwordCheck } from './password-check.js';
 import { type PasswordCost, PasswordHasher } from './password-hasher.js';
+import { endDescendants } from './revoke-descendants.js';
 import { SignedTokens } from './signed-tokens.js';
 import { openSigningKeys, rotateSigningKey } from './signing-keys.js';
 

@@ -5,7 +5,7 @@
 // hold their requests open shut out every health check and login.
 
 import { limits } from '../../base/limits.js';
-import type { NodeRequest, NodeResponse } from '../port/request-listener.js';
+import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { addressKey } from './connection.js';
 
 /**

@@ -6,8 +6,8 @@
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { LastingToken } from './account-book.js';
 import { type Credential, isSavedLogin } from './account-records.js';
+import type { LastingToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import { type Operation, operationsOf, type Principal } from './principal.js';
 

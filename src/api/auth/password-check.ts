@@ -3,7 +3,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Account, AccountBook } from './account-book.js';
+import type { Account, AccountBook } from './account-store.js';
 import type { FailedLogins } from './failed-logins.js';
 import type { PasswordHasher } from './password-hasher.js';
 

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Account } from './account-book.js';
+import type { Account } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import { refuseWeak } from './password-check.js';
 import type { Principal, Role } from './principal.js';

@@ -2,7 +2,7 @@
 // double as bytes come, as long as the budget of the process grants it. When the sender stalls, the store has read all that
 // came, and both buffers are dropped, so that a stalled upload holds no memory here.
 
-import type { ByteBudget } from '../../base/byte-budget.js';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { giveBuffer, takeBuffer } from '../../base/node/buffer-pool.js';

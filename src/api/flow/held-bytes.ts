@@ -1,6 +1,6 @@
 // The bytes that one request makes the process hold, charged to the budget that all requests share.
 
-import type { ByteBudget } from '../../base/byte-budget.js';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { CairnError } from '../../base/errors.js';
 
 export class HeldBytes {

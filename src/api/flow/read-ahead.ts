@@ -2,8 +2,8 @@
 // caller stalls, the piece that was read ahead is dropped, and pieces begin small again. All pieces but the last end where a
 // block of the blob ends, so that no block is read twice. No read begins after the signal aborts.
 
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../base/blob-store.js';
-import type { ByteBudget } from '../../base/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { BufferPair, blockStart } from '../../base/node/buffer-pair.js';

@@ -3,9 +3,9 @@
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
-import { SliceEncoder } from '../../blake3/slice/slice-encoder.js';
-import { SubtreeHasher } from '../../blake3/slice/subtree-hasher.js';
-import type { OpenParents, Outboards } from '../../cas/outboards/outboards.js';
+import { SliceEncoder } from '../../lib/blake3/slice/slice-encoder.js';
+import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
+import type { OpenParents, Outboards } from '../../store/cas/outboards/outboards.js';
 import { ReadAhead, type ReadAheadParts } from './read-ahead.js';
 
 export interface SlicePiecesParts extends ReadAheadParts {

@@ -1,7 +1,7 @@
 // Which gateways there are over HTTP. That of `bazel` is an RPC service: see `remote-execution/remote-execution.ts`.
 
 import type { Route } from '../http/router.js';
-import type { GatewayName, GatewayParts } from './gateway-parts.js';
+import type { GatewayName, GatewayParts } from './gateway-deps.js';
 import { gitLfsRoutes } from './git-lfs/git-lfs.js';
 import { httpCacheRoutes } from './http-cache/http-cache.js';
 import { nxRoutes } from './nx/nx.js';

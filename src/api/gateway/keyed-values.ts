@@ -3,13 +3,13 @@
 import type { Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type Reference, type ReferenceName, readReference } from '../../reference/reference.js';
-import { type Answer, type AnswerHeaders, Refusal } from '../http/answer.js';
+import { type Reference, type ReferenceName, readReference } from '../../names/reference/reference.js';
 import { readBatches } from '../http/body-batches.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { declaredBytes } from '../http/request-body.js';
-import type { GatewayParts, GatewayReading } from './gateway-parts.js';
+import { type Answer, type AnswerHeaders, Refusal } from '../http/response.js';
+import type { GatewayParts, GatewayReading } from './gateway-deps.js';
 
 interface ValueView {
   headersOf?(details: Reference['details']): AnswerHeaders;

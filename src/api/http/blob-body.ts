@@ -3,8 +3,8 @@
 import type { BlobHandle } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
 import { type Part, ReadAhead } from '../flow/read-ahead.js';
-import type { BodyPieces } from './answer.js';
 import type { Exchange } from './exchange.js';
+import type { BodyPieces } from './response.js';
 
 export function partBytes(part: Part): number {
   return part instanceof Uint8Array ? part.length : part.end - part.start;

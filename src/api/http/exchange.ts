@@ -1,18 +1,18 @@
 // One request over REST and its one answer, alike on HTTP/1.1 and HTTP/2. It owns the response until that is closed,
 // counts the bytes of both bodies, and aborts its signal when the client goes away before it has the whole answer.
 
-import type { ByteBudget } from '../../base/byte-budget.js';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Gate } from '../auth/authorizer.js';
 import { challengeFor } from '../auth/challenge.js';
-import type { Gate } from '../auth/gate.js';
 import type { Need, Principal } from '../auth/principal.js';
-import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../error-map.js';
-import { lingerOver } from '../flow/linger.js';
-import type { NodeRequest, NodeResponse } from '../port/request-listener.js';
-import { callRefusal } from '../rpc/call-refusal.js';
-import { type AnswerHeaders, jsonAnswer, Refusal } from './answer.js';
+import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
+import { lingerOver } from '../common/linger.js';
+import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
+import { callRefusal } from '../rpc/call/call-refusal.js';
+import { type AnswerHeaders, jsonAnswer, Refusal } from './response.js';
 
 export interface ExchangeParts {
   readonly clock: Clock;

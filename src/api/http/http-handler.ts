@@ -3,23 +3,23 @@
 
 import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
+import type { Gate } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
-import type { Gate } from '../auth/gate.js';
 import { nobody } from '../auth/principal.js';
-import type { CallObserver } from '../call-log.js';
-import type { Logger } from '../logger.js';
-import { failResponse } from '../port/contained.js';
-import type { GetListener } from '../port/plain-gets.js';
-import type { NodeRequest, NodeResponse, RequestListener } from '../port/request-listener.js';
-import { connectionOfRequest } from '../rpc/peer.js';
-import type { Answer } from './answer.js';
+import type { CallObserver } from '../common/call-log.js';
+import { connectionOfRequest } from '../common/peer.js';
+import type { GetListener } from '../common/plain-gets.js';
+import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
+import { failResponse } from '../listener/contain-errors.js';
 import { Exchange, type ExchangeParts } from './exchange.js';
 import { answerPlainGet } from './plain-get.js';
+import type { Answer } from './response.js';
 import { type Found, type Route, Router } from './router.js';
 import { type RoutesParts, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
-import { sendAnswer } from './send-answer.js';
+import { sendAnswer } from './send-response.js';
 import { answerSmallGet, asksForAll } from './small-get.js';
 
 export interface HttpParts extends ExchangeParts, RoutesParts {

@@ -1,14 +1,14 @@
 // The same answer as that of `small-get.ts` or `read-blob.ts`, byte for byte, to a request that Node's server has not seen.
 
 import type { Socket } from 'node:net';
+import { SpareBuffers } from '../../base/async/buffer-pool.js';
 import type { BlobHandle } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
-import { SpareBuffers } from '../../base/spare-buffers.js';
-import type { OtherCall } from '../call-log.js';
-import type { PlainGet } from '../port/plain-gets.js';
+import type { OtherCall } from '../common/call-log.js';
+import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
 import type { ReadBlobParts } from './read-blob.js';
 import { blobHeaders, recorded, type SmallGetParts } from './small-get.js';

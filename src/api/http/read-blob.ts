@@ -4,11 +4,11 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import type { Answer, AnswerHeaders } from './answer.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
-import { answerByCondition, answerContent, type ContentAnswer } from './content-answer.js';
+import { answerByCondition, answerContent, type ContentAnswer } from './content-response.js';
 import type { Exchange } from './exchange.js';
+import type { Answer, AnswerHeaders } from './response.js';
 
 export interface ReadBlobParts {
   readonly store: BlobStore;

@@ -4,13 +4,13 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { formatHash, parseHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { ByteRange } from '../../base/range.js';
-import { sliceBytes } from '../../blake3/slice/slice-walk.js';
-import type { Outboards } from '../../cas/outboards/outboards.js';
+import { sliceBytes } from '../../lib/blake3/slice/slice-walk.js';
+import type { Outboards } from '../../store/cas/outboards/outboards.js';
 import { SlicePieces } from '../flow/slice-pieces.js';
-import type { Answer } from './answer.js';
 import { parseByteRanges } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
 import { blobVary } from './read-blob.js';
+import type { Answer } from './response.js';
 
 export interface ReadSliceParts {
   readonly store: BlobStore;

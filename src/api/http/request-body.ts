@@ -6,7 +6,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { createHasher } from '../../blake3/hasher.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
 import type { Exchange } from './exchange.js';
 
 /** What `content-length` says; undefined when the client does not know yet. `too_large` beyond the largest blob. */

@@ -4,9 +4,9 @@
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import type { Need } from '../auth/principal.js';
-import { type Answer, Refusal } from './answer.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
+import { type Answer, Refusal } from './response.js';
 
 export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<Answer> | Answer;
 

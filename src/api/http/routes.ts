@@ -1,12 +1,12 @@
 // The routes of blobs and trees, of health and metrics. Those of files are in `v1/api-v1.ts`.
 
-import type { ServingStatus } from '../rpc/serving-state.js';
-import { jsonAnswer } from './answer.js';
-import type { Metrics } from './metrics.js';
+import type { ServingStatus } from '../common/serving-state.js';
+import type { Metrics } from '../metrics/metrics.js';
 import { readBlob } from './read-blob.js';
 import { type ReadSliceParts, readSlice, sliceType } from './read-slice.js';
+import { jsonAnswer } from './response.js';
 import type { Route } from './router.js';
-import { type ServeTreeParts, serveTree, serveTreeArchive } from './serve-tree.js';
+import { type ServeTreeParts, serveTree, serveTreeArchive } from './trees/serve-tree.js';
 import { deleteBlob, postBlob, putBlob, type WriteBlobParts } from './write-blob.js';
 
 export interface RoutesParts extends ReadSliceParts, ServeTreeParts, WriteBlobParts {

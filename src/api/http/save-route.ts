@@ -4,8 +4,8 @@
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Gate } from '../auth/gate.js';
-import { connectionOfRequest } from '../rpc/peer.js';
+import type { Gate } from '../auth/authorizer.js';
+import { connectionOfRequest } from '../common/peer.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';

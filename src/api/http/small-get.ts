@@ -4,15 +4,15 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
+import { SpareBuffers } from '../../base/async/buffer-pool.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { parseHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { SpareBuffers } from '../../base/spare-buffers.js';
+import type { Gate } from '../auth/authorizer.js';
 import { connectionOf } from '../auth/connection.js';
-import type { Gate } from '../auth/gate.js';
-import type { CallObserver, OtherCall } from '../call-log.js';
-import type { NodeRequest, NodeResponse } from '../port/request-listener.js';
+import type { CallObserver, OtherCall } from '../common/call-log.js';
+import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { blobVary, everlasting } from './read-blob.js';
 
 export interface SmallGetParts {

@@ -5,11 +5,11 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { type Answer, jsonAnswer, Refusal } from './answer.js';
 import { readBatches } from './body-batches.js';
 import { blobTag, requireConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import { consume, declaredBytes, verifiedBody } from './request-body.js';
+import { type Answer, jsonAnswer, Refusal } from './response.js';
 
 export interface WriteBlobParts {
   readonly store: BlobStore;

@@ -1,9 +1,9 @@
 // Admits calls of the cluster's other nodes, by their tokens alone. What nodes may do is what the role `node` may.
 
-import { needOfMethod } from '../auth/method-needs.js';
+import { needOfMethod } from '../auth/method-permissions.js';
 import { type NodeGate, nodeTokenHeader } from '../auth/node-tokens.js';
 import { authorize, type Principal } from '../auth/principal.js';
-import type { Admission } from './rpc-parts.js';
+import type { Admission } from './call/rpc-deps.js';
 
 /** `unauthenticated` for every caller that is no node. */
 export function nodeAdmission(gate: Pick<NodeGate, 'admit'>): Admission {

@@ -5,11 +5,11 @@
 
 import { CairnError } from '../../base/errors.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
-import type { Gate } from '../auth/gate.js';
-import { needOfMethod } from '../auth/method-needs.js';
+import type { Gate } from '../auth/authorizer.js';
+import { needOfMethod } from '../auth/method-permissions.js';
 import { everybody } from '../auth/principal.js';
-import { looksLikeToken } from './blobs/transport-tokens.js';
-import type { Admission, RpcParts } from './rpc-parts.js';
+import type { Admission, RpcParts } from './call/rpc-deps.js';
+import { looksLikeToken } from './call/transport-tokens.js';
 
 export interface AdmissionParts extends Pick<RpcParts, 'tokens' | 'tokenHolders'> {
   readonly gate: Gate;

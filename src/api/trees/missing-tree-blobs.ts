@@ -6,8 +6,8 @@ import type { BlobStore, StatOptions } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { NodeSource } from '../../tree/node-source.js';
-import { treeBlobs } from '../../tree/tree-blobs.js';
+import type { NodeSource } from '../../format/tree/node-source.js';
+import { treeBlobs } from '../../format/tree/tree-blobs.js';
 import { callNodes } from './tree-nodes.js';
 
 export interface MissingTreeBlobsOptions extends StatOptions {

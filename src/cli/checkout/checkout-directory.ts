@@ -7,12 +7,12 @@ import { resolve } from 'node:path';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { checkItem, type SymlinkItem, type TreeItem } from '../../tree/tree-item.js';
-import type { TreeReader } from '../../tree/tree-reader.js';
+import { checkItem, type SymlinkItem, type TreeItem } from '../../format/tree/tree-item.js';
+import type { TreeReader } from '../../format/tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
-import { count, formatPath } from '../command/format.js';
 import { readSavedExcludes } from '../sync/saved-excludes.js';
 import { readExcludes } from '../sync/sync-excludes.js';
+import { count, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { foldsCase } from './case-folding.js';
@@ -23,8 +23,8 @@ import { type Compared, compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';
 import { EntryWorkers } from './entry-workers.js';
 import { changeAttributes, isTemporaryName, placeSymlink, removeTemporary, temporaryName } from './place-entry.js';
+import { SparedEntries } from './preserved-entries.js';
 import { type EntryKind, entryPath, errorName, SafeDirectory } from './safe-directory.js';
-import { SparedEntries } from './spared-entries.js';
 import { type Extra, type Place, walkBeside } from './tree-walk.js';
 
 export interface CheckoutSum {

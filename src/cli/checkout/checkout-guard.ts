@@ -2,7 +2,7 @@
 // or edited stays without `--force`, with one exception: `--delete` removes what the tree does not have, and that
 // includes whatever is of another kind than the tree's entry of the same name, and a link that leads elsewhere.
 
-import type { TreeItem } from '../../tree/tree-item.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
 import type { ExcludeFlags } from '../sync/sync-excludes.js';
 import { type CheckoutRecord, contentOf } from './checkout-record.js';
 import type { Named, Present } from './entry-worker.js';

@@ -7,7 +7,7 @@ import { basename, dirname, join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import type { TreeItem } from '../../tree/tree-item.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
 import { FileMemory, type MemoryEntry, memoryPath, writeMemory } from '../sync/file-memory.js';
 
 export interface CheckoutRecordParts {

@@ -7,12 +7,12 @@
 import type { Command } from 'commander';
 import { formatHash, hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { treeSource } from '../../client/tree-source.js';
-import { type NodeSource, TreeReader } from '../../tree/tree-reader.js';
+import { treeSource } from '../../client/blobs/tree-source.js';
+import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
-import { count, formatBytes } from '../command/format.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
 import { addExcludeOptions } from '../sync/sync-excludes.js';
+import { count, formatBytes } from '../terminal/format.js';
 import { type CheckoutSum, checkoutInto } from './checkout-directory.js';
 import type { CheckoutFlags } from './checkout-guard.js';
 

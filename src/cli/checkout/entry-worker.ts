@@ -3,7 +3,7 @@
 
 import { closeSync, constants, fstatSync, lstatSync, openSync, readlinkSync, readSync } from 'node:fs';
 import { hashHex } from '../../base/digest.js';
-import { createHasher, hashBytes } from '../../blake3/hasher.js';
+import { createHasher, hashBytes } from '../../lib/blake3/hasher.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { type FileAttributes, hasRights, hasTime, placeFile, stampOf } from './place-entry.js';
 import { changeMode, entryPath, errorName, grantOwner } from './safe-directory.js';

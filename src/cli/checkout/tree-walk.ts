@@ -4,7 +4,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { TreeItem } from '../../tree/tree-item.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
 import { foldName } from './case-folding.js';
 import { type EntryKind, type EntryName, SafeDirectory } from './safe-directory.js';
 

@@ -2,13 +2,13 @@
 
 import { formatHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
-import { treeSource } from '../../client/tree-source.js';
-import { TreeReader } from '../../tree/tree-reader.js';
+import { treeSource } from '../../client/blobs/tree-source.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
 import type { CommandContext } from '../command/command-context.js';
-import { exitCodes } from '../command/exit-codes.js';
-import { count, formatPath } from '../command/format.js';
 import { treeOf } from '../command/tree-argument.js';
-import { unreadable } from '../files/file-chunks.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { unreadable } from '../terminal/file-chunks.js';
+import { count, formatPath } from '../terminal/format.js';
 import { foldsCase } from './case-folding.js';
 import { compare } from './compare-tree.js';
 import type { Difference, Examined } from './entry-worker.js';

@@ -7,12 +7,12 @@ import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import { escapeControls } from '../terminal/escape-controls.js';
+import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { isStandardOutput, openOutput, standardOutput } from '../terminal/open-output.js';
 import { isReaderGone, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
-import { exitCodeFor, exitCodes } from './exit-codes.js';
 
 export interface CommandContext {
   readonly client: CairnClient;

@@ -5,8 +5,8 @@ import type { Command } from 'commander';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
-import type { ConnectOptions } from '../../client/connect-options.js';
-import { savedLogin } from '../login/saved-logins.js';
+import type { ConnectOptions } from '../../client/transport/connect-options.js';
+import { savedLogin } from './saved-logins.js';
 
 export interface ConnectionFlags {
   readonly server?: string;

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { parseCount } from './format.js';
+import { parseCount } from '../terminal/format.js';
 
 export interface CopiesFlags {
   readonly copies?: string;

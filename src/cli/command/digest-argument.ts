@@ -4,8 +4,8 @@
 import { type BlobHash, type Digest, emptyDigest, hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { formatDigest, parseDigest } from '../terminal/format.js';
 import type { CommandContext } from './command-context.js';
-import { formatDigest, parseDigest } from './format.js';
 
 const digitsMin = limits.digestDigitsCountMin;
 

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { checkKeepRule, type KeepRule } from '../../base/keep-rule.js';
-import { parseCount } from './format.js';
+import { parseCount } from '../terminal/format.js';
 
 export interface KeepFlags {
   readonly keepLast?: string;

@@ -1,7 +1,7 @@
 // Reads a range of bytes as `--range` takes it.
 
 import { CairnError } from '../../base/errors.js';
-import { parseCount } from './format.js';
+import { parseCount } from '../terminal/format.js';
 
 /** Without a length, the range goes to the end. */
 export interface GivenRange {

@@ -1,7 +1,7 @@
 // Node ends a process with exit code 0 when its event loop runs empty, even if a promise is still pending. For a command that
 // would report success for work that it never finished.
 
-import { exitCodes } from './exit-codes.js';
+import { exitCodes } from '../terminal/exit-codes.js';
 
 /** Runs a command. If the event loop runs empty before the command settles, prints an error and exits with `failed`. */
 export async function runToEnd(command: () => Promise<void>): Promise<void> {

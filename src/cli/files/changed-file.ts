@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
 import type { CommandContext } from '../command/command-context.js';
-import { exitCodes } from '../command/exit-codes.js';
-import { formatPath } from '../command/format.js';
-import { fileChunks, unreadable } from './file-chunks.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { fileChunks, unreadable } from '../terminal/file-chunks.js';
+import { formatPath } from '../terminal/format.js';
 import type { TemporaryFile } from './stdin-file.js';
 
 export function tellChanged({ note, endWith }: Pick<CommandContext, 'note' | 'endWith'>, name: string): void {

@@ -2,7 +2,7 @@
 // reports times of files as doubles, which are good for a quarter of a microsecond.
 
 import { fstatSync, futimesSync, lstatSync } from 'node:fs';
-import { toTreeTime } from '../../tree/tree-item.js';
+import { toTreeTime } from '../../format/tree/tree-item.js';
 
 /** The tree's time for the file at a path, whose `mtimeMs` is given. */
 export function treeTimeOf(path: string, mtimeMs: number): number {

@@ -9,7 +9,7 @@ import { type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { commandName } from '../../base/node/command-name.js';
-import { unreadable } from './file-chunks.js';
+import { unreadable } from '../terminal/file-chunks.js';
 import { type HashOutcome, hashPaths } from './hash-worker.js';
 
 /** The name of a file as it is shown, and the path of its bytes. */

@@ -3,8 +3,8 @@
 
 import { closeSync, fstatSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import type { Digest } from '../../base/digest.js';
-import { createHasher, digestBlob } from '../../blake3/hasher.js';
-import { fileChunks } from './file-chunks.js';
+import { createHasher, digestBlob } from '../../lib/blake3/hasher.js';
+import { fileChunks } from '../terminal/file-chunks.js';
 
 /** What a thread sends back. */
 export type HashOutcome = HashedBytes | { readonly failure: string };

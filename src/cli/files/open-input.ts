@@ -1,7 +1,7 @@
 // What a command reads: a file, or standard input.
 
 import { open } from 'node:fs/promises';
-import { unreadable } from './file-chunks.js';
+import { unreadable } from '../terminal/file-chunks.js';
 
 /** Throws `failed_precondition` if there is no such file, before anything is sent. */
 export async function openInput(path: string | undefined): Promise<AsyncIterable<Buffer>> {

@@ -2,12 +2,12 @@
 
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { SliceDecoder } from '../../blake3/slice/slice-decoder.js';
-import { SubtreeHasher } from '../../blake3/slice/subtree-hasher.js';
+import { SliceDecoder } from '../../lib/blake3/slice/slice-decoder.js';
+import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
 import type { CommandContext } from '../command/command-context.js';
-import { digestJson, formatPath } from '../command/format.js';
 import type { GivenRange } from '../command/range-argument.js';
-import { fileChunks } from './file-chunks.js';
+import { fileChunks } from '../terminal/file-chunks.js';
+import { digestJson, formatPath } from '../terminal/format.js';
 import type { NamedFile } from './hash-files.js';
 import { hashFile } from './hash-worker.js';
 import { writePieces } from './write-pieces.js';

@@ -3,11 +3,11 @@
 import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { ServerClusterInfo } from '../../client/cluster-client.js';
+import type { ServerClusterInfo } from '../../client/services/cluster-client.js';
 import type { CommandContext } from '../command/command-context.js';
-import { exitCodes } from '../command/exit-codes.js';
-import { count, formatBytes, formatPath } from '../command/format.js';
 import { escapeControls } from '../terminal/escape-controls.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines } from './problems.js';
 
 const silence = 'the server gives no report, as one with accounts and without a quorum does: `cairn status` says why';

@@ -6,12 +6,12 @@ import { CairnError } from '../../base/errors.js';
 import type { HealthReport } from '../../base/health.js';
 import { limits } from '../../base/limits.js';
 import { systemRandom } from '../../base/random.js';
-import type { Caller } from '../../client/account-client.js';
-import { addressOf } from '../../client/address.js';
 import { connect } from '../../client/connect.js';
-import { foreignAnswer } from '../../client/connection-failure.js';
 import { HttpCaller } from '../../client/files/http-caller.js';
 import { textOf } from '../../client/files/read-body.js';
+import type { Caller } from '../../client/services/account-client.js';
+import { addressOf } from '../../client/transport/address.js';
+import { foreignAnswer } from '../../client/transport/connection-failure.js';
 import type { Connection } from '../command/connection.js';
 
 export interface ServerState {

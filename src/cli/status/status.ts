@@ -5,11 +5,11 @@ import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Condition } from '../../base/health.js';
 import { commandName } from '../../base/node/command-name.js';
-import { addressOf } from '../../client/address.js';
+import { addressOf } from '../../client/transport/address.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
 import { defaultServer } from '../command/connection.js';
-import { exitCodes } from '../command/exit-codes.js';
-import { count, formatBytes, formatPath } from '../command/format.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
 import { conditionLines, problemsOf } from './problems.js';
 import { readServerState, type ServerState } from './server-state.js';
 

@@ -12,9 +12,9 @@ import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, hashesEqual, hashHex, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { hashBytes } from '../../blake3/hasher.js';
-import { comparePaths, type TreeItem } from '../../tree/tree-item.js';
-import { replacePrivateFile } from '../files/private-file.js';
+import { comparePaths, type TreeItem } from '../../format/tree/tree-item.js';
+import { hashBytes } from '../../lib/blake3/hasher.js';
+import { replacePrivateFile } from '../terminal/private-file.js';
 import type { FileStats } from './file-stats.js';
 import type { WalkedEntry } from './walk.js';
 

@@ -4,10 +4,10 @@
 import { lstatSync } from 'node:fs';
 import { type BlobHash, digestKey } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
+import { treeSource } from '../../client/blobs/tree-source.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import { treeSource } from '../../client/tree-source.js';
-import type { TreeItem } from '../../tree/tree-item.js';
-import { TreeReader } from '../../tree/tree-reader.js';
+import type { TreeItem } from '../../format/tree/tree-item.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
 
 /** The tree's entries at these paths and below them, without files whose bytes the server lacks. */
 export async function keptEntries(

@@ -7,7 +7,7 @@ import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import type { NamedTree } from '../../client/named-tree-client.js';
+import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { type SyncParts, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {

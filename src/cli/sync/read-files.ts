@@ -5,11 +5,11 @@
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { type Digest, hashLength } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { digestBlob } from '../../blake3/hasher.js';
-import { BlobPacker } from '../../client/blob-pack.js';
+import { BlobPacker } from '../../client/blobs/blob-pack.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
 import { hashFile } from '../files/hash-worker.js';
 import { type FileStats, fileStats, lookAt, sameStats } from './file-stats.js';
-import { fileMarks, type ReadAnswer, type ReadTask } from './read-answer.js';
+import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
 
 const smallBytesMax = limits.hashTaskFileBytesMax;
 const shared = new Uint8Array(smallBytesMax + 1);

@@ -3,7 +3,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { systemCode } from '../../base/node/system-error.js';
-import { replacePrivateFile } from '../files/private-file.js';
+import { replacePrivateFile } from '../terminal/private-file.js';
 import { memoryPath } from './file-memory.js';
 import { Excludes } from './sync-excludes.js';
 

@@ -2,7 +2,7 @@
 // is held only as its index in the memory; in most directories that is nearly everything.
 
 import { hashesEqual } from '../../base/digest.js';
-import { comparePaths, type FileItem, type TreeItem } from '../../tree/tree-item.js';
+import { comparePaths, type FileItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { treeTimeOf } from '../files/file-time.js';
 import type { FileMemory, MemoryEntry } from './file-memory.js';
 import type { FileStats } from './file-stats.js';

@@ -2,7 +2,7 @@
 
 import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
-import { count, formatBytes, formatPath } from '../command/format.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
 import { type SyncParts, syncDirectory } from './sync-run.js';
 

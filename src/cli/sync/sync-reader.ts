@@ -7,11 +7,11 @@ import type { Piscina } from 'piscina';
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { unreadable } from '../files/file-chunks.js';
 import { LittleWork, sizeOf } from '../files/little-work.js';
+import { unreadable } from '../terminal/file-chunks.js';
 import type { FileStats } from './file-stats.js';
-import { fileMarks, type ReadAnswer, type ReadTask } from './read-answer.js';
 import { readFiles } from './read-files.js';
+import { fileMarks, type ReadAnswer, type ReadTask } from './read-result.js';
 
 export interface FileToRead {
   /** The path as it is shown to people. */

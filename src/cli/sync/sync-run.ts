@@ -10,7 +10,6 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, digestKey, hashesEqual } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { CairnClient } from '../../client/cairn-client.js';
 import {
   type PutCalls,
   type PutItem,
@@ -18,14 +17,15 @@ import {
   type PutOutcome,
   type PutPack,
   putMany,
-} from '../../client/put-many.js';
-import { inRunsOf } from '../../client/wire.js';
-import { checkItem, type TreeItem } from '../../tree/tree-item.js';
+} from '../../client/blobs/put-many.js';
+import type { CairnClient } from '../../client/cairn-client.js';
+import { inRunsOf } from '../../client/transport/wire.js';
+import { checkItem, type TreeItem } from '../../format/tree/tree-item.js';
 import { copyFile } from '../files/changed-file.js';
-import { fileChunks, unreadable } from '../files/file-chunks.js';
 import { treeTimeOf } from '../files/file-time.js';
 import { readSmallFile } from '../files/small-file.js';
 import type { TemporaryFile } from '../files/stdin-file.js';
+import { fileChunks, unreadable } from '../terminal/file-chunks.js';
 import { FileMemory, writeMemory } from './file-memory.js';
 import { lookAt } from './file-stats.js';
 import { isGone, keptEntries } from './kept-entries.js';
@@ -348,7 +348,7 @@ class SyncRun {
 
   async #putTree(): Promise<BlobHash> {
     // Loaded here, because most runs find the tree that they remember.
-    const { buildTree } = await import('../../tree/build-tree.js');
+    const { buildTree } = await import('../../format/tree/build-tree.js');
     const nodes: SlotItem[] = [];
     const { digest: root } = await buildTree(this.#entries.items(), (digest, bytes) => {
       nodes.push({ slot: undefined, digest, open: () => bytes });

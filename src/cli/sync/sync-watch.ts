@@ -5,7 +5,7 @@
 
 import { type FSWatcher, statSync, watch } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { backoff } from '../../base/backoff.js';
+import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';

@@ -1,8 +1,8 @@
 // Runs `readFiles` in a worker thread.
 
 import { move, transferableSymbol, valueSymbol } from 'piscina';
-import type { ReadAnswer, ReadTask } from './read-answer.js';
 import { readFiles } from './read-files.js';
+import type { ReadAnswer, ReadTask } from './read-result.js';
 
 export async function readAndMove(task: ReadTask): Promise<ReadAnswer> {
   const answer = await readFiles(task);

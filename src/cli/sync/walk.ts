@@ -6,8 +6,8 @@ import { isUtf8 } from 'node:buffer';
 import { type Dirent, readdirSync, readlinkSync } from 'node:fs';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { comparePaths } from '../../tree/tree-item.js';
-import { unreadable } from '../files/file-chunks.js';
+import { comparePaths } from '../../format/tree/tree-item.js';
+import { unreadable } from '../terminal/file-chunks.js';
 
 /** Paths are relative to the directory walked, without a slash at either end. */
 export type WalkedEntry =

@@ -2,7 +2,7 @@
 
 import { basename, normalize, resolve } from 'node:path';
 import { CairnError } from '../../base/errors.js';
-import { formatPath } from '../command/format.js';
+import { formatPath } from './format.js';
 
 export interface NamedPath {
   readonly path: string;

@@ -1,6 +1,6 @@
 // For commands that end with what they print, such as help.
 
-import { exitCodes } from '../command/exit-codes.js';
+import { exitCodes } from './exit-codes.js';
 import { standardOutput } from './open-output.js';
 import { isReaderGone, Output } from './output.js';
 import { unwritable } from './unwritable.js';

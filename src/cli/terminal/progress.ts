@@ -4,7 +4,7 @@
 import { createRequire } from 'node:module';
 import type CliProgress from 'cli-progress';
 import type { Clock } from '../../base/clock.js';
-import { formatBytes } from '../command/format.js';
+import { formatBytes } from './format.js';
 import type { Output } from './output.js';
 
 export interface Progress {

@@ -4,7 +4,7 @@
 import { StringDecoder } from 'node:string_decoder';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { exitCodes } from '../command/exit-codes.js';
+import { exitCodes } from './exit-codes.js';
 import { readLines, standardInput, type TextInput } from './read-lines.js';
 
 /** The part of standard input that is used here. */

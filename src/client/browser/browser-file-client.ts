@@ -4,13 +4,13 @@ import { concatBytes } from '../../base/bytes.js';
 import { systemClock } from '../../base/clock.js';
 import { parseHash } from '../../base/digest.js';
 import { systemRandom } from '../../base/random.js';
-import { browserEngine } from '../../blake3/browser-engine.js';
-import { cutOut, holdsPart, rangeHeader } from '../files/asked-part.js';
+import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import { BasicFileClient, type DownloadFileOptions } from '../files/basic-file-client.js';
 import { type CheckDeps, manifestNamedBy, openFileCheck, refuseForeignContent } from '../files/checked-download.js';
 import type { FileDetails } from '../files/file-shapes.js';
 import { filePath, query } from '../files/http-call.js';
 import { dataOf } from '../files/read-body.js';
+import { cutOut, holdsPart, rangeHeader } from '../files/requested-range.js';
 import { UploadSession } from '../files/upload-session.js';
 import { type BrowserOptions, type FetchAnswer, FetchCaller } from './fetch-caller.js';
 

@@ -2,7 +2,7 @@
 
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
-import { browserEngine } from '../../blake3/browser-engine.js';
+import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import { ManagingClient } from '../managing-client.js';
 import { type BrowserOptions, FetchCaller } from './fetch-caller.js';
 import { fetchConnection } from './fetch-connection.js';

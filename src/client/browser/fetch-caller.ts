@@ -6,14 +6,14 @@ import { CairnError, errorCodeHeader } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import { type Address, addressOf } from '../address.js';
-import { Attempts, isForOthers } from '../attempts.js';
-import { authorizationOf, type Credentials, type Patience } from '../connect-options.js';
-import { isBrokenConnection } from '../error-codes.js';
-import { answeredError } from '../files/answered-error.js';
 import type { FileCalls, HttpCall } from '../files/http-call.js';
 import { dataOf, textOf } from '../files/read-body.js';
+import { answeredError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
+import { type Address, addressOf } from '../transport/address.js';
+import { Attempts, isForOthers } from '../transport/attempts.js';
+import { authorizationOf, type Credentials, type Patience } from '../transport/connect-options.js';
+import { isBrokenConnection } from '../transport/error-codes.js';
 
 export interface BrowserOptions
   extends Pick<Credentials, 'token' | 'user' | 'password'>,

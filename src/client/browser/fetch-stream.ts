@@ -4,10 +4,10 @@ import { concatBytes } from '../../base/bytes.js';
 import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { foreignAnswer } from '../connection-failure.js';
-import { codeOfName } from '../error-codes.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
-import { isRepeatable } from '../methods.js';
+import { foreignAnswer } from '../transport/connection-failure.js';
+import { codeOfName } from '../transport/error-codes.js';
+import { isRepeatable } from '../transport/methods.js';
 import type { FetchCaller } from './fetch-caller.js';
 
 const streamType = 'application/connect+proto';

@@ -4,10 +4,10 @@ import { createSHA256 } from 'hash-wasm';
 import { concatBytes } from '../../base/bytes.js';
 import { toDigest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { browserEngine } from '../../blake3/browser-engine.js';
-import type { Chunk } from '../../chunk/chunk.js';
-import { createCutter, defaultChunking } from '../../chunk/chunking.js';
-import { fastCdcSizes } from '../../chunk/fastcdc.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import { createCutter, defaultChunking } from '../../format/chunk/chunking.js';
+import { fastCdcSizes } from '../../format/chunk/fastcdc.js';
+import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import { wrongType } from '../arguments.js';
 
 export interface FileChunk extends Chunk {

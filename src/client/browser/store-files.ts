@@ -4,13 +4,13 @@
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { browserEngine } from '../../blake3/browser-engine.js';
-import type { Chunk } from '../../chunk/chunk.js';
-import { manifestOf } from '../../chunk/manifest-of.js';
-import { isBrokenConnection, sourceError, toCairnError } from '../error-codes.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import { manifestOf } from '../../format/chunk/manifest-of.js';
+import { browserEngine } from '../../lib/blake3/browser-engine.js';
+import type { PutItem } from '../blobs/put-many.js';
 import type { ManagingClient } from '../managing-client.js';
-import type { PutItem } from '../put-many.js';
-import { Slots } from '../slots.js';
+import { isBrokenConnection, sourceError, toCairnError } from '../transport/error-codes.js';
+import { Slots } from '../transport/slots.js';
 import type { FileClient } from './browser-file-client.js';
 import { fileChunks } from './file-chunks.js';
 

@@ -1,8 +1,8 @@
 // Files by name and version: what the clients for Node and for browsers have in common. Uploads use sessions, of which
 // every step may be repeated. So uploads survive lost connections and restarts, and a name may have any characters.
 
+import { unlessCanceled } from '../../base/async/interruptible.js';
 import { formatHash } from '../../base/digest.js';
-import { unlessCanceled } from '../../base/interruptible.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { type Random, uniqueName } from '../../base/random.js';
@@ -24,7 +24,7 @@ import type {
   UploadedFile,
 } from './file-shapes.js';
 import { type FileCalls, filePath, jsonBody, query } from './http-call.js';
-import { PartGatherer } from './part-gatherer.js';
+import { PartGatherer } from './part-buffer.js';
 import type { UploadSession } from './upload-session.js';
 
 export interface UploadFileOptions {

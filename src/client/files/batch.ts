@@ -4,13 +4,13 @@
 import { parse } from 'content-disposition';
 import { CairnError } from '../../base/errors.js';
 import { MultipartReader, type Part } from '../../base/node/multipart-reader.js';
-import { type ErrorBody, errorOfItem } from './answered-error.js';
 import { type CheckDeps, foreignContent, manifestNamedBy, openFileCheck, wantsManifest } from './checked-download.js';
 import type { UploadedFile } from './file-shapes.js';
 import type { Form } from './form-body.js';
 import { jsonBody } from './http-call.js';
 import type { HttpCaller } from './http-caller.js';
 import { piecesOf, textOf } from './read-body.js';
+import { type ErrorBody, errorOfItem } from './response-error.js';
 
 /** What became of one file of a batch: it is stored, or it is not. */
 export type BatchUploaded =

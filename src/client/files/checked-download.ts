@@ -7,9 +7,9 @@ import { concatBytes } from '../../base/bytes.js';
 import { type BlobHash, formatHash, hashesEqual, hashHex, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { HashEngine, Hasher } from '../../blake3/hash-engine.js';
-import { decodeManifestNode } from '../../chunk/manifest-node.js';
-import { ManifestReader, type PlacedChunk } from '../../chunk/manifest-reader.js';
+import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
+import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import type { HashEngine, Hasher } from '../../lib/blake3/hash-engine.js';
 import type { HttpCall } from './http-call.js';
 import { piecesOf } from './read-body.js';
 

@@ -2,17 +2,16 @@
 
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
+import { refuseWhenCanceled } from '../../base/async/interruptible.js';
 import { type Clock, sleep, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import { refuseWhenCanceled } from '../../base/interruptible.js';
 import { limits } from '../../base/limits.js';
 import { ordinaryFile, readFileFrom } from '../../base/node/ordinary-file.js';
 import { type Random, systemRandom } from '../../base/random.js';
-import { hashEngine } from '../../blake3/hasher.js';
-import { formatChunkId } from '../../chunk/chunk.js';
+import { formatChunkId } from '../../format/chunk/chunk.js';
+import { hashEngine } from '../../lib/blake3/hasher.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
-import type { Credentials, Patience } from '../connect-options.js';
-import { rangeHeader } from './asked-part.js';
+import type { Credentials, Patience } from '../transport/connect-options.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
 import {
@@ -29,8 +28,9 @@ import type { FileDetails, FileEntry, UploadedFile } from './file-shapes.js';
 import { formOf, type NamedContent } from './form-body.js';
 import { filePath, jsonBody, query } from './http-call.js';
 import { HttpCaller } from './http-caller.js';
-import { partOfAnswer } from './part-of-answer.js';
 import { dataOf, piecesOf } from './read-body.js';
+import { rangeHeader } from './requested-range.js';
+import { partOfAnswer } from './response-range.js';
 import { type ReadFrom, ResumableSession } from './resumable-session.js';
 import { resumableUpload } from './resumable-upload.js';
 import { type OpenedDownload, resumedDownload } from './resumed-download.js';

@@ -5,7 +5,7 @@ import type { Random } from '../../base/random.js';
 import { uniqueName } from '../../base/random.js';
 import { stringArgument } from '../arguments.js';
 import { type ContentInput, sourceArgument } from '../content-argument.js';
-import { sourceError } from '../error-codes.js';
+import { sourceError } from '../transport/error-codes.js';
 
 /** A file to be stored, of any length. A stream is first read when its turn comes. */
 export interface NamedContent {

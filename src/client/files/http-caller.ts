@@ -10,16 +10,16 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Random } from '../../base/random.js';
-import { type Address, addressOf } from '../address.js';
-import { Attempts, isForOthers } from '../attempts.js';
-import { authorizationOf, type Credentials, type Patience, tlsOptions } from '../connect-options.js';
-import { connectionFailure } from '../connection-failure.js';
-import { isBrokenConnection } from '../error-codes.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
-import { answeredError } from './answered-error.js';
+import { type Address, addressOf } from '../transport/address.js';
+import { Attempts, isForOthers } from '../transport/attempts.js';
+import { authorizationOf, type Credentials, type Patience, tlsOptions } from '../transport/connect-options.js';
+import { connectionFailure } from '../transport/connection-failure.js';
+import { isBrokenConnection } from '../transport/error-codes.js';
 import type { FileCalls, HttpCall } from './http-call.js';
 import { bodyOf, readingIntoOwnMemory } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
+import { answeredError } from './response-error.js';
 
 export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Patience, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */

@@ -2,8 +2,8 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Address } from '../address.js';
-import { foreignAnswer } from '../connection-failure.js';
+import type { Address } from '../transport/address.js';
+import { foreignAnswer } from '../transport/connection-failure.js';
 
 /** All of a short body, as text. */
 export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {

@@ -6,7 +6,7 @@ import { parseTime } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type BytesInput, bytesArgument } from '../content-argument.js';
-import { isBrokenConnection } from '../error-codes.js';
+import { isBrokenConnection } from '../transport/error-codes.js';
 import type { SessionState, UploadedFile } from './file-shapes.js';
 import type { FileCalls, HttpCall, SentBody } from './http-call.js';
 

@@ -2,9 +2,9 @@
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
-import type { Address } from '../address.js';
-import { connectionFailure, foreignAnswer } from '../connection-failure.js';
-import { codeOfCall, codeOfHttpStatus } from '../error-codes.js';
+import type { Address } from '../transport/address.js';
+import { connectionFailure, foreignAnswer } from '../transport/connection-failure.js';
+import { codeOfCall, codeOfHttpStatus } from '../transport/error-codes.js';
 
 export interface CallEnd {
   /** Headers and trailers together; empty if the connection ended before. */

@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { constants, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { CairnError } from '../../base/errors.js';
-import { connectionFailure } from '../connection-failure.js';
+import { connectionFailure } from '../transport/connection-failure.js';
 import { checkStatus, isForeign, parseTrailers } from './call-status.js';
 import { MessageReader } from './message-reader.js';
 import type { RequestEnvelopes } from './request-envelopes.js';

@@ -12,7 +12,7 @@ import {
 import type { Transport } from '@connectrpc/connect';
 import { envelopeOf } from '../../base/envelope.js';
 import { CairnError } from '../../base/errors.js';
-import type { BlobConnection } from '../blob-connection.js';
+import type { BlobConnection } from '../transport/blob-connection.js';
 import type { StreamedCall } from './grpc-connection.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 

@@ -6,8 +6,8 @@ import type { OutgoingHttpHeaders } from 'node:http2';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { Duplex } from 'node:stream';
 import { limits } from '../../base/limits.js';
-import type { Address } from '../address.js';
-import { type Credentials, tlsOptions } from '../connect-options.js';
+import type { Address } from '../transport/address.js';
+import { type Credentials, tlsOptions } from '../transport/connect-options.js';
 import type { CallStream, Session } from './session.js';
 
 export class Http1Session implements Session {

@@ -6,8 +6,8 @@ import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders }
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Address } from '../address.js';
-import { type ConnectOptions, tlsOptions } from '../connect-options.js';
+import type { Address } from '../transport/address.js';
+import { type ConnectOptions, tlsOptions } from '../transport/connect-options.js';
 import { ReceiveWindows } from './receive-windows.js';
 import type { CallStream, Session } from './session.js';
 

@@ -2,7 +2,7 @@
 
 import type { Digest } from '../../base/digest.js';
 import type { ByteRange } from '../../base/range.js';
-import { decodeData, encodeResource, encodeSliceRequest } from '../message.js';
+import { decodeData, encodeResource, encodeSliceRequest } from '../transport/message.js';
 import type { GrpcCalls, StreamedCall } from './grpc-connection.js';
 
 /** The bytes as they come. Breaking off stops the server. */

@@ -2,7 +2,7 @@
 
 import type { OutgoingHttpHeaders } from 'node:http2';
 import type { Duplex } from 'node:stream';
-import type { Address } from '../address.js';
+import type { Address } from '../transport/address.js';
 
 /** A request and its answer. It emits the events of Node's HTTP/2 streams. */
 export interface CallStream extends Duplex {

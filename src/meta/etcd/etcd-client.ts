@@ -8,7 +8,7 @@
 import { setMaxListeners } from 'node:events';
 import { type CallOptions, type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
-import { backoff } from '../../base/backoff.js';
+import { backoff } from '../../base/async/backoff.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { failedToConnect } from '../../base/failed-to-connect.js';

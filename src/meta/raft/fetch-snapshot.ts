@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { hashesEqual, hashHex, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { createHasher } from '../../blake3/hasher.js';
-import type { FileSystem } from '../../log/file-system.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
 import type { PeerClient } from './peer-calls.js';
 import type { SnapshotFile } from './snapshot-file.js';
 

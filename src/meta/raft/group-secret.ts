@@ -7,8 +7,8 @@ import { basename, join } from 'node:path';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { decodeText } from '../../base/decode-text.js';
 import { CairnError } from '../../base/errors.js';
-import type { FileSystem } from '../../log/file-system.js';
-import { replaceFile } from '../../log/replace-file.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
 import { readSmallFile } from './small-file.js';
 
 /** Of a `Hello` request: the secret. */

@@ -2,11 +2,11 @@
 // the members. Both are part of the applied state, and change with the entry that changes them.
 
 import { CairnError } from '../../base/errors.js';
-import { decodeConfigChange } from '../../raft/config-change.js';
-import { membersOf } from '../../raft/configuration.js';
-import type { Entry, GroupState } from '../../raft/entry.js';
-import type { NodeId } from '../../raft/node-id.js';
-import { groupAfter as coreGroupAfter } from '../../raft/raft-state.js';
+import { decodeConfigChange } from '../../lib/raft/config-change.js';
+import { membersOf } from '../../lib/raft/configuration.js';
+import type { Entry, GroupState } from '../../lib/raft/entry.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
+import { groupAfter as coreGroupAfter } from '../../lib/raft/raft-state.js';
 
 export interface Member {
   readonly id: NodeId;

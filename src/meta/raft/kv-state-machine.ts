@@ -10,12 +10,12 @@ import { join } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { LevelDbOptions } from '../../base/node/level-db.js';
-import type { FileSystem } from '../../log/file-system.js';
-import { replaceFile } from '../../log/replace-file.js';
-import type { RaftStateMachine } from '../../raft/driver-parts.js';
-import type { Entry, GroupState } from '../../raft/entry.js';
-import type { ApplyBatch } from '../../raft/raft-core.js';
+import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+import type { RaftStateMachine } from '../../lib/raft/driver-deps.js';
+import type { Entry, GroupState } from '../../lib/raft/entry.js';
+import type { ApplyBatch } from '../../lib/raft/raft-core.js';
 import type { KvOutcome } from '../apply-entries.js';
 import { KvState } from '../kv-state.js';
 import { openLevelRowDb } from '../level-row-db.js';
@@ -25,7 +25,7 @@ import { type Group, groupAfter } from './group.js';
 import { decodeGroup, encodeGroup } from './raft-messages.js';
 import { readSmallFile } from './small-file.js';
 import { loadSnapshot, type SnapshotFile, writeSnapshot } from './snapshot-file.js';
-import type { SnapshotShelf } from './snapshot-shelf.js';
+import type { SnapshotShelf } from './snapshot-store.js';
 import { settleTaken, takeOver } from './take-over.js';
 
 /** Of the database that a node begins with. */

@@ -2,8 +2,8 @@
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { NodeId } from '../../raft/node-id.js';
-import type { RaftDriver } from '../../raft/raft-driver.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
+import type { RaftDriver } from '../../lib/raft/raft-driver.js';
 import type { KvOutcome } from '../apply-entries.js';
 import { encodeMembers, type Group, newestVersion, refuseNamesake, refuseNewer } from './group.js';
 import type { MemberRequest } from './peer-service.js';

@@ -4,8 +4,8 @@ import type { CallOptions } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type NodeId, nobody } from '../../raft/node-id.js';
-import type { RaftStatus } from '../../raft/raft-core.js';
+import { type NodeId, nobody } from '../../lib/raft/node-id.js';
+import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { callPeer, type PeerClient } from './peer-calls.js';
 import { noLeader } from './proposal-outcome.js';
 

@@ -5,7 +5,7 @@
 import { sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { NodeId } from '../../raft/node-id.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
 import type { Group } from './group.js';
 import { askForChange, identify, type PeerWay } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';

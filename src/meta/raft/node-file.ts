@@ -4,9 +4,9 @@
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import type { FileSystem } from '../../log/file-system.js';
-import { replaceFile } from '../../log/replace-file.js';
-import type { NodeId } from '../../raft/node-id.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
 import { readSmallFile } from './small-file.js';
 
 export interface NodeIdentity {

@@ -10,8 +10,8 @@ import {
   type ChangeMembersResponse,
   type PeerService,
 } from '../../gen/cairn/raft/v1/peer_service_pb.js';
-import type { FileSystem } from '../../log/file-system.js';
-import type { Founders, Greeting } from './founding.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import type { Founders, Greeting } from './bootstrap.js';
 import type { Group, Member } from './group.js';
 import { localSecret, secretHeader } from './group-secret.js';
 import type { PeerLinks } from './peer-links.js';

@@ -8,8 +8,8 @@ import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-no
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { PeerService } from '../../gen/cairn/raft/v1/peer_service_pb.js';
-import { type Message, messageBytes } from '../../raft/message.js';
-import type { NodeId } from '../../raft/node-id.js';
+import { type Message, messageBytes } from '../../lib/raft/message.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
 import { raftMessage } from './raft-messages.js';
 
 export interface PeerTls {

@@ -13,15 +13,15 @@ import type {
   PeerService,
 } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import { ChangeMembersRequest_Change_Kind as ChangeKind } from '../../gen/cairn/raft/v1/peer_service_pb.js';
-import type { Message } from '../../raft/message.js';
-import type { NodeId } from '../../raft/node-id.js';
+import type { Message } from '../../lib/raft/message.js';
+import type { NodeId } from '../../lib/raft/node-id.js';
 import type { KvOutcome } from '../apply-entries.js';
+import type { Founders } from './bootstrap.js';
 import { outcomeMessage } from './command-codec.js';
-import type { Founders } from './founding.js';
 import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
-import type { SnapshotShelf } from './snapshot-shelf.js';
+import type { SnapshotShelf } from './snapshot-store.js';
 
 export interface MemberRequest {
   /** `update` records the member's address, and changes nothing else. */

@@ -1,8 +1,8 @@
 // What became of a proposal, as an outcome or error of the metadata.
 
 import { CairnError } from '../../base/errors.js';
-import type { ProposalOutcome } from '../../raft/driver-parts.js';
-import type { ProposalRefusal } from '../../raft/raft-core.js';
+import type { ProposalOutcome } from '../../lib/raft/driver-deps.js';
+import type { ProposalRefusal } from '../../lib/raft/raft-core.js';
 import type { KvOutcome } from '../apply-entries.js';
 
 /** Settles a promise with the outcome. `unavailable`: the proposal is not in the log. `timeout`: its outcome is unknown. */

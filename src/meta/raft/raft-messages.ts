@@ -13,8 +13,8 @@ import {
   type HardState as WireHardState,
   type Message as WireMessage,
 } from '../../gen/cairn/raft/v1/raft_pb.js';
-import type { Entry, EntryKind, HardState } from '../../raft/entry.js';
-import type { Message } from '../../raft/message.js';
+import type { Entry, EntryKind, HardState } from '../../lib/raft/entry.js';
+import type { Message } from '../../lib/raft/message.js';
 import type { Group, Member } from './group.js';
 
 const kindNumbers: Readonly<Record<EntryKind, EntryKindNumber>> = {

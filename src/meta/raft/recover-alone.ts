@@ -6,16 +6,16 @@ import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import type { FileSystem } from '../../log/file-system.js';
-import { votersOnly } from '../../raft/configuration.js';
-import { nobody } from '../../raft/node-id.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { votersOnly } from '../../lib/raft/configuration.js';
+import { nobody } from '../../lib/raft/node-id.js';
 import type { Txn } from '../kv.js';
 import { encodeCommand } from './command-codec.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { KvStateMachine } from './kv-state-machine.js';
 import { readNodeFile } from './node-file.js';
 import { RaftLogStore } from './raft-log-store.js';
-import { SnapshotShelf } from './snapshot-shelf.js';
+import { SnapshotShelf } from './snapshot-store.js';
 
 export interface RecoverParts {
   /** The directory of the node, which must not be running. */

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { createHasher } from '../../blake3/hasher.js';
-import type { FileSystem, OpenFile } from '../../log/file-system.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
+import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
 import type { RowChange, RowDb, RowReader } from '../row-db.js';
 
 const magic = Buffer.from('CAIRNRS1');

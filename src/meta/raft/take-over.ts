@@ -2,8 +2,8 @@
 // that at any moment it is whole in one place or the other, and needs no second room on the disk.
 
 import { dirname, join } from 'node:path';
-import type { LevelDbOptions } from '../../base/node/level-db.js';
-import type { FileSystem } from '../../log/file-system.js';
+import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
 import { KvState } from '../kv-state.js';
 import { openLevelRowDb } from '../level-row-db.js';
 import type { RowChange } from '../row-db.js';

@@ -11,7 +11,7 @@ import { type Nodes, noNode } from '../../cluster/nodes.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Members } from '../../meta/raft/members.js';
-import { placementKey } from '../../replication/placement.js';
+import { placementKey } from '../../store/replicated/placement/placement.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { type ClusterView, nodeConditions, replicaConditions, voterConditions } from './replica-conditions.js';
 import { stopObstacles } from './stop-obstacles.js';

@@ -1,20 +1,20 @@
 // Chooses the health checks for the parts that this server has.
 
-import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { ServingState } from '../../api/common/serving-state.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import { BucketStore } from '../../bucket/bucket-store.js';
-import { ClusterClient } from '../../client/cluster-client.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
+import { ClusterClient } from '../../client/services/cluster-client.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
-import type { Copies } from '../compose-copies.js';
-import type { ScrubComposition } from '../compose-scrubber.js';
-import type { ServerConfig } from '../config.js';
-import type { OpenedNodes } from '../follow-nodes.js';
-import type { Cache } from '../open-cache.js';
-import type { OpenedMetadata } from '../open-metadata.js';
+import { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { Copies } from '../compose/replication.js';
+import type { ScrubComposition } from '../compose/scrubber.js';
+import type { ServerConfig } from '../config/config.js';
+import type { OpenedNodes } from '../open/follow-nodes.js';
+import type { Cache } from '../open/open-cache.js';
+import type { OpenedMetadata } from '../open/open-metadata.js';
 import { ClusterHealth } from './cluster-health.js';
 import type { HealthMonitor } from './health-monitor.js';
 import { diverged, etcdCheck, quorumCheck } from './metadata-checks.js';

@@ -1,7 +1,7 @@
 // Runs the health checks of one server, and keeps its readiness in step with their results. To report something new, add a check
 // in `compose-health.ts`, and its code to docs/HEALTH.md. A check never runs twice at a time; one that hangs or throws is unknown.
 
-import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { ServingState } from '../../api/common/serving-state.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { Condition, HealthPart } from '../../base/health.js';
 import { limits } from '../../base/limits.js';

@@ -1,6 +1,6 @@
 // Health checks of metadata that several servers share: a Raft group or etcd, and this node's registration there.
 
-import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { ServingState } from '../../api/common/serving-state.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';

@@ -1,14 +1,14 @@
 // Health checks of what one server has by itself: its process, its disk, its cache and its scrubber.
 
-import type { ServingState } from '../../api/rpc/serving-state.js';
+import type { ServingState } from '../../api/common/serving-state.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import { count, formatBytes } from '../../base/quantities.js';
-import type { ScrubState } from '../../cas/scrub/scrubber.js';
-import type { Evictor } from '../../retain/evictor.js';
+import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
+import type { Evictor } from '../../store/gc/evictor.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 const freeSpace = 'free space on its file system, or delete what is not needed (`cairn du` shows what takes the space)';

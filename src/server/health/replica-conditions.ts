@@ -3,11 +3,11 @@
 import type { Condition } from '../../base/health.js';
 import { count } from '../../base/quantities.js';
 import type { ClusterNode } from '../../cluster/node-rows.js';
-import type { ClusterMap } from '../../replication/cluster-map.js';
-import { dataNodes } from '../../replication/data-nodes.js';
-import { drainProgress } from '../../replication/drain-progress.js';
-import { lostGroups } from '../../replication/lost-copies.js';
-import { majority } from '../../replication/placement.js';
+import type { ClusterMap } from '../../store/replicated/placement/cluster-map.js';
+import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
+import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
+import { lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import { majority } from '../../store/replicated/placement/placement.js';
 
 /** What one node knows of its cluster at a moment. */
 export interface ClusterView {

@@ -1,9 +1,9 @@
 // Health checks of what stops GC and eviction until an operator acts.
 
 import type { CairnError } from '../../base/errors.js';
-import type { UnclassifiedBlobs } from '../../reference/unclassified-blobs.js';
-import type { Collector } from '../../retain/collector.js';
-import type { Evictor } from '../../retain/evictor.js';
+import type { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
+import type { Collector } from '../../store/gc/collector.js';
+import type { Evictor } from '../../store/gc/evictor.js';
 import type { HealthCheck } from './health-monitor.js';
 
 export function metadataTrustCheck(distrust: (isAsked: boolean) => Promise<CairnError | undefined>): HealthCheck {

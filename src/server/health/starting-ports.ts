@@ -2,16 +2,16 @@
 // the process is alive, and an operator what it waits for; every other request gets 503. A quick start never opens them, so clients
 // of a restarting server see a refused connection, after which they can safely try another address.
 
-import { createPort, type Port } from '../../api/port/port.js';
-import type { RequestListener } from '../../api/port/request-listener.js';
-import { ByteBudget } from '../../base/byte-budget.js';
+import type { RequestListener } from '../../api/common/request-listener.js';
+import { createPort, type Port } from '../../api/listener/protocol-listener.js';
+import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCodeHeader } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { ServerConfig } from '../config.js';
-import { guardsFor } from '../guards.js';
-import type { createLogger } from '../logger.js';
-import { type OpenedTls, openTls } from '../tls.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { guardsFor } from '../config/origin-checks.js';
+import { type OpenedTls, openTls } from '../config/tls.js';
 
 export interface StartingPortsDeps {
   readonly config: Pick<ServerConfig, 'listen' | 'tls' | 'allowedHosts' | 'corsOrigins'>;

@@ -1,7 +1,7 @@
 // Whether a node may be stopped now: afterwards every blob must still be readable, and every write must still find its quorums.
 
 import { count } from '../../base/quantities.js';
-import { majority } from '../../replication/placement.js';
+import { majority } from '../../store/replicated/placement/placement.js';
 import type { ClusterView } from './replica-conditions.js';
 
 export interface StopView extends ClusterView {

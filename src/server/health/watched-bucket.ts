@@ -5,8 +5,8 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { count } from '../../base/quantities.js';
-import type { BucketStore } from '../../bucket/bucket-store.js';
-import type { ObjectStore } from '../../objects/object-store.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { Finding, HealthCheck } from './health-monitor.js';
 
 type Access = 'writes' | 'reads' | 'deletes';

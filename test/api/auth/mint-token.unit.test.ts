@@ -3,9 +3,9 @@
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
-import { needOfMethod } from '../../../src/api/auth/method-needs.js';
-import { accountService } from '../../../src/api/rpc/account-service.js';
-import { callerKey, principalKey } from '../../../src/api/rpc/call-state.js';
+import { needOfMethod } from '../../../src/api/auth/method-permissions.js';
+import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js';
+import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { AccountService, Operation } from '../../../src/gen/cairn/v1/account_service_pb.js';

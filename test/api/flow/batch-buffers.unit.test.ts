@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { BatchBuffers } from '../../../src/api/flow/batch-buffers.js';
-import { ByteBudget } from '../../../src/base/byte-budget.js';
+import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { streamMemory } from '../../support/stream-memory.js';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { HeldBytes } from '../../../src/api/flow/held-bytes.js';
-import { ByteBudget } from '../../../src/base/byte-budget.js';
+import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 
 it('counts nothing twice, and nothing of a request that is over', () => {
   const budget = new ByteBudget(100);

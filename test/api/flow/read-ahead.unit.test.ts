@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ReadAhead, type ReadAheadParts } from '../../../src/api/flow/read-ahead.js';
+import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { BlobHandle } from '../../../src/base/blob-store.js';
-import { ByteBudget } from '../../../src/base/byte-budget.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import type { ByteRange } from '../../../src/base/range.js';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readWhole } from '../../../src/api/gateway/read-whole.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { WatchedStore } from '../../support/served.js';
 
 it('takes a damaged blob for none, and leaves other failures to its caller', async () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import type { BodyPieces } from '../../../src/api/http/answer.js';
 import { blobBody } from '../../../src/api/http/blob-body.js';
 import type { Exchange } from '../../../src/api/http/exchange.js';
+import type { BodyPieces } from '../../../src/api/http/response.js';
 import { limits } from '../../../src/base/limits.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { streamMemory } from '../../support/stream-memory.js';

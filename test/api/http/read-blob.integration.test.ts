@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
 import { itRandom } from '../../support/it-random.js';
 import { seededRandom } from '../../support/random.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type Asked, ask, type HttpVersion } from '../../support/http-client.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';

@@ -3,9 +3,9 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import { connect } from '../../../src/client/connect.js';
-import type { StreamClient } from '../../../src/client/stream-client.js';
+import type { StreamClient } from '../../../src/client/services/stream-client.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
 let served: Served;

@@ -3,9 +3,9 @@
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from '@bufbuild/protobuf';
 import { GrpcWebClientBase, MethodDescriptor } from 'grpc-web';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
 import { BlobService } from '../../../src/gen/cairn/v1/blob_service_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../conformance/wire-blobs.js';
 import { type Served, serve } from '../../support/served.js';
 import { XmlHttpRequest } from '../../support/xml-http-request.js';

@@ -1,23 +1,23 @@
 // A bare server around the RPC listener: one port, and parts of the test's choosing.
 
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { openGate } from '../../../src/api/auth/gate.js';
-import { createPort, type Http2Kind } from '../../../src/api/port/port.js';
-import type { RequestListener } from '../../../src/api/port/request-listener.js';
-import { TokenHolders } from '../../../src/api/rpc/blobs/token-holders.js';
-import { TransportTokens } from '../../../src/api/rpc/blobs/transport-tokens.js';
-import { Lane } from '../../../src/api/rpc/lane/lane.js';
+import { openGate } from '../../../src/api/auth/authorizer.js';
+import type { RequestListener } from '../../../src/api/common/request-listener.js';
+import { ServingState } from '../../../src/api/common/serving-state.js';
+import { createPort, type Http2Kind } from '../../../src/api/listener/protocol-listener.js';
+import type { CallRecord, RpcParts } from '../../../src/api/rpc/call/rpc-deps.js';
+import { TokenHolders } from '../../../src/api/rpc/call/token-holders.js';
+import { TransportTokens } from '../../../src/api/rpc/call/transport-tokens.js';
+import { Lane } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
-import type { CallRecord, RpcParts } from '../../../src/api/rpc/rpc-parts.js';
-import { ServingState } from '../../../src/api/rpc/serving-state.js';
 import { type AdmissionParts, admission } from '../../../src/api/rpc/token-admission.js';
-import { ByteBudget } from '../../../src/base/byte-budget.js';
+import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 import { systemRandom } from '../../../src/base/random.js';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
-import { Outboards } from '../../../src/cas/outboards/outboards.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 
 export interface RpcServer {
   readonly baseUrl: string;

@@ -1,7 +1,7 @@
 import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../src/base/blob-store.js';
 import type { BlobHash } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 
 /** Counts open handles and writes under way, and remembers how writes ended. */
 export class WatchedStore extends MemoryStore {

@@ -3,7 +3,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CompleteTrees } from '../../../src/api/trees/complete-trees.js';
 import { limits } from '../../../src/base/limits.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 
 const root = (name: string) => digestBlob(Buffer.from(name)).hash;
 

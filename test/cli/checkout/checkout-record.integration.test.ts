@@ -4,10 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import { CheckoutRecord, contentOf } from '../../../src/cli/checkout/checkout-record.js';
 import type { CairnClient } from '../../../src/client/client.js';
-import type { TreeItem } from '../../../src/tree/tree-item.js';
+import type { TreeItem } from '../../../src/format/tree/tree-item.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 
 let folder: string;
 

@@ -8,7 +8,7 @@ import type { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { SafeDirectory } from '../../../src/cli/checkout/safe-directory.js';
 import { walkBeside } from '../../../src/cli/checkout/tree-walk.js';
-import { comparePaths } from '../../../src/tree/tree-item.js';
+import { comparePaths } from '../../../src/format/tree/tree-item.js';
 import { makeItem, type TestTree } from '../../support/upload-tree.js';
 
 let directory: string;

@@ -3,7 +3,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { withDirectory } from '../../support/local-store.js';
 import { type Script, startScriptedServer } from '../../support/scripted-server.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { setTreeTime, treeTimeOf } from '../../../src/cli/files/file-time.js';
-import { fileTimes } from '../../../src/tree/tree-item.js';
+import { fileTimes } from '../../../src/format/tree/tree-item.js';
 import { itRandom } from '../../support/it-random.js';
 
 let directory: string;

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import { FileHasher, type NamedFile } from '../../../src/cli/files/hash-files.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 
 let directory: string;

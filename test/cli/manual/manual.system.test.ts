@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { findProgram } from '../../support/find-program.js';
 import { describeWith } from '../../support/shared.js';

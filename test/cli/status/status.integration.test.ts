@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { version } from '../../../src/server/version.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
 import { silentAddress, silentUrl } from '../../support/silent-address.js';

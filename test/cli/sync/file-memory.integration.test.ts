@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import { FileMemory, type MemoryEntry, memoryPath, writeMemory } from '../../../src/cli/sync/file-memory.js';
 import type { FileStats } from '../../../src/cli/sync/file-stats.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 
 const directory = '/some/directory';

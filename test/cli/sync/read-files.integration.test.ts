@@ -17,11 +17,11 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { envelopeHeadBytes } from '../../../src/base/envelope.js';
 import { limits } from '../../../src/base/limits.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import { lookAt } from '../../../src/cli/sync/file-stats.js';
-import { fileMarks, type ReadAnswer } from '../../../src/cli/sync/read-answer.js';
 import { readFiles } from '../../../src/cli/sync/read-files.js';
+import { fileMarks, type ReadAnswer } from '../../../src/cli/sync/read-result.js';
 import { BatchWriteRequestSchema } from '../../../src/gen/cairn/v1/blob_service_pb.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 
 let directory: string;

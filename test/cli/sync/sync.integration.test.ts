@@ -23,15 +23,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { formatHash, parseHash } from '../../../src/base/digest.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
-import { exitCodes } from '../../../src/cli/command/exit-codes.js';
 import { memoryPath } from '../../../src/cli/sync/file-memory.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
 import { type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
-import { treeSource } from '../../../src/client/tree-source.js';
-import type { FileItem, TreeItem } from '../../../src/tree/tree-item.js';
-import { TreeReader } from '../../../src/tree/tree-reader.js';
+import type { FileItem, TreeItem } from '../../../src/format/tree/tree-item.js';
+import { TreeReader } from '../../../src/format/tree/tree-reader.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import {
   type CairnServerProcess,
   finished,

@@ -9,7 +9,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { errorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { type WalkedEntry, type WalkOptions, walk } from '../../../src/cli/sync/walk.js';
-import { comparePaths } from '../../../src/tree/tree-item.js';
+import { comparePaths } from '../../../src/format/tree/tree-item.js';
 import { seededRandom } from '../../support/random.js';
 
 let directory: string;

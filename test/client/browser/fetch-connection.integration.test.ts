@@ -4,10 +4,10 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Digest, toDigest } from '../../../src/base/digest.js';
-import { digestBlob } from '../../../src/blake3/hasher.js';
 import type { BlobClient } from '../../../src/client/blob-client.js';
 import { connect } from '../../../src/client/browser/connect.js';
 import { connect as connectNode } from '../../../src/client/connect.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 import { uploadTree } from '../../support/upload-tree.js';

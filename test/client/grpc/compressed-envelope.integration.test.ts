@@ -2,11 +2,11 @@
 
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
 import { connect } from '../../../src/client/client.js';
-import type { ConnectOptions } from '../../../src/client/connect-options.js';
 import { decompressed } from '../../../src/client/grpc/compressed-envelope.js';
+import type { ConnectOptions } from '../../../src/client/transport/connect-options.js';
 import { textKey } from '../../../src/meta/keys.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { startCuttingProxy } from '../../support/cutting-proxy.js';
 import { type Served, serve } from '../../support/served.js';
 

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { envelopeOf } from '../../../src/base/envelope.js';
 import { limits } from '../../../src/base/limits.js';
-import { addressOf } from '../../../src/client/address.js';
 import { GrpcConnection } from '../../../src/client/grpc/grpc-connection.js';
 import { RequestEnvelopes } from '../../../src/client/grpc/request-envelopes.js';
+import { addressOf } from '../../../src/client/transport/address.js';
 
 const { clientFirstStreamWindowBytes: small, clientStreamWindowBytes: wide } = limits;
 const envelope = envelopeOf(new Uint8Array(3));

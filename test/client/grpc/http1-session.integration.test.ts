@@ -4,9 +4,9 @@ import { createServer, request as httpRequest, type IncomingMessage, type Server
 import { createServer as createHttp2Server, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import type { AddressInfo, Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { everyKey, textKey } from '../../../src/meta/keys.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { iterate, putOne, take } from '../../conformance/kv-kit.js';
 import { seededRandom } from '../../support/random.js';
 import { type Served, serve } from '../../support/served.js';

@@ -3,8 +3,8 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
 import { connect } from '../../../src/client/client.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { serve } from '../../support/served.js';
 
 it('a client that retries nothing gets through a proxy of HTTP/1.1', async () => {

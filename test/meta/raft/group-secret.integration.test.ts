@@ -4,7 +4,7 @@ import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Code } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
-import { frameTypes } from '../../../src/http2/protocol.js';
+import { frameTypes } from '../../../src/lib/http2/protocol.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { withDirectory } from '../../support/local-store.js';
 import { withPeerClient } from '../../support/peer-client.js';

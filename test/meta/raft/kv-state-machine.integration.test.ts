@@ -2,13 +2,13 @@ import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { nodeFileSystem } from '../../../src/log/node-file-system.js';
+import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
+import { foundingGroup } from '../../../src/lib/raft/recovery.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { encodeCommand } from '../../../src/meta/raft/command-codec.js';
 import { groupAfter } from '../../../src/meta/raft/group.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
-import { SnapshotShelf } from '../../../src/meta/raft/snapshot-shelf.js';
-import { foundingGroup } from '../../../src/raft/recovery.js';
+import { SnapshotShelf } from '../../../src/meta/raft/snapshot-store.js';
 import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 

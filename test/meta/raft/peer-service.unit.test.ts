@@ -4,11 +4,11 @@ import { Code, ConnectError, createClient, createRouterTransport } from '@connec
 import { beforeEach, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
 import { PeerService } from '../../../src/gen/cairn/raft/v1/peer_service_pb.js';
+import type { Message } from '../../../src/lib/raft/message.js';
+import { foundingGroup } from '../../../src/lib/raft/recovery.js';
 import type { Group } from '../../../src/meta/raft/group.js';
 import { type PeerHost, peerService } from '../../../src/meta/raft/peer-service.js';
 import { raftMessage } from '../../../src/meta/raft/raft-messages.js';
-import type { Message } from '../../../src/raft/message.js';
-import { foundingGroup } from '../../../src/raft/recovery.js';
 
 const self = { id: 1, name: 'one', address: '127.0.0.1:1' };
 const other = { id: 2, name: 'two', address: '127.0.0.1:2' };

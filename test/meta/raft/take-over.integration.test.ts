@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError, errorCode } from '../../../src/base/errors.js';
-import type { FileSystem } from '../../../src/log/file-system.js';
-import { nodeFileSystem } from '../../../src/log/node-file-system.js';
+import type { FileSystem } from '../../../src/lib/log/file-system.js';
+import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
+import { foundingGroup } from '../../../src/lib/raft/recovery.js';
 import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
-import { SnapshotShelf } from '../../../src/meta/raft/snapshot-shelf.js';
-import { foundingGroup } from '../../../src/raft/recovery.js';
+import { SnapshotShelf } from '../../../src/meta/raft/snapshot-store.js';
 import { freePorts } from '../../support/free-ports.js';
 import { restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
 

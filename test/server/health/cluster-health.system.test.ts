@@ -3,7 +3,7 @@
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { exitCodes } from '../../../src/cli/command/exit-codes.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { textKey } from '../../../src/meta/keys.js';
 import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';

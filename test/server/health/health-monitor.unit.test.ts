@@ -1,5 +1,5 @@
 import { beforeEach, expect, it } from 'vitest';
-import { ServingState } from '../../../src/api/rpc/serving-state.js';
+import { ServingState } from '../../../src/api/common/serving-state.js';
 import { healthReport } from '../../../src/base/health.js';
 import { limits } from '../../../src/base/limits.js';
 import { type Finding, HealthMonitor } from '../../../src/server/health/health-monitor.js';

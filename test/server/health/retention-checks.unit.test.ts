@@ -2,12 +2,12 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { BackgroundTime } from '../../../src/base/background-time.js';
+import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { CairnError, type ErrorCode } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { MemoryStore } from '../../../src/cas/memory-store.js';
-import { Collector } from '../../../src/retain/collector.js';
 import { collectionCheck } from '../../../src/server/health/retention-checks.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { Collector } from '../../../src/store/gc/collector.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 const reported = [{ code: 'gc_fails', state: 'degraded', message: expect.stringContaining('the cause') }];

@@ -1,9 +1,9 @@
 import { beforeEach, expect, it } from 'vitest';
-import { publicMessage } from '../../../src/api/error-map.js';
+import { publicMessage } from '../../../src/api/common/error-map.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import type { ObjectStore } from '../../../src/objects/object-store.js';
-import { RefusedCall } from '../../../src/objects/s3/refusal.js';
+import type { ObjectStore } from '../../../src/lib/object-store/object-store.js';
+import { RefusedCall } from '../../../src/lib/object-store/s3/refusal.js';
 import { bucketInventoryCheck, type WatchedBucket, watchBucket } from '../../../src/server/health/watched-bucket.js';
 import { ManualClock } from '../../support/manual-clock.js';
 

@@ -9,16 +9,16 @@
 // | POST `/lfs/REPOSITORY/locks/verify` | says that nobody has locked a file |
 
 import { Type } from '@sinclair/typebox';
-import { allDone } from '../../../base/all-done.js';
+import { allDone } from '../../../base/async/all-done.js';
+import { Places } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash, toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { Places } from '../../../base/places.js';
-import { type Answer, jsonAnswer } from '../../http/answer.js';
 import type { Exchange } from '../../http/exchange.js';
+import { type Answer, jsonAnswer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
-import type { GatewayParts } from '../gateway-parts.js';
+import type { GatewayParts } from '../gateway-deps.js';
 import { readSha256, writeSha256 } from '../http-cache/http-cache.js';
 
 const jsonType = 'application/vnd.git-lfs+json';

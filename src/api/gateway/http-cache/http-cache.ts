@@ -8,13 +8,13 @@
 import type { BlobHash } from '../../../base/digest.js';
 import { parseHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Answer } from '../../http/answer.js';
 import { readBatches } from '../../http/body-batches.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume, declaredBytes } from '../../http/request-body.js';
+import type { Answer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
-import type { GatewayParts } from '../gateway-parts.js';
+import type { GatewayParts } from '../gateway-deps.js';
 import { countedLookup, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 import { hasNamedBlobs } from './named-blobs.js';
 

@@ -9,8 +9,8 @@ import {
   ActionResultSchema,
   DigestFunction_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type ReferenceName, readReference } from '../../../reference/reference.js';
-import type { GatewayReading } from '../gateway-parts.js';
+import { type ReferenceName, readReference } from '../../../names/reference/reference.js';
+import type { GatewayReading } from '../gateway-deps.js';
 import { readWhole } from '../read-whole.js';
 import { type Cancelable, hasOutputs } from '../remote-execution/action-cache.js';
 import { readMessage } from '../remote-execution/read-message.js';

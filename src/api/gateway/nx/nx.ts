@@ -8,11 +8,11 @@
 // | the same below `/nx/NAMESPACE` | keeps what several workspaces store apart |
 
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
-import { readReference } from '../../../reference/reference.js';
-import { type Answer, Refusal } from '../../http/answer.js';
+import { readReference } from '../../../names/reference/reference.js';
 import type { Exchange } from '../../http/exchange.js';
+import { type Answer, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
-import type { GatewayParts } from '../gateway-parts.js';
+import type { GatewayParts } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
 
 /** Mistakes of whoever has set up the client: these may end a build. */

@@ -2,9 +2,9 @@
 // downloading may ask for it hours later.
 
 import { toBinary } from '@bufbuild/protobuf';
+import { yieldTurn } from '../../../base/async/interruptible.js';
 import { type Digest, digestKey, hashHex, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { yieldTurn } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
 import {
   type ActionResult,
@@ -15,9 +15,9 @@ import {
   TreeSchema,
   type UpdateActionResultRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { type ReferenceName, readReference } from '../../../reference/reference.js';
+import { type ReferenceName, readReference } from '../../../names/reference/reference.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
-import type { GatewayParts, GatewayReading } from '../gateway-parts.js';
+import type { GatewayParts, GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { readMessage, type StoredMessage } from './read-message.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';

@@ -1,13 +1,12 @@
 // Blobs in chunks: a client that has most chunks of a blob fetches or sends only the others. Chunks are blobs like any others.
 
+import { yieldTurn } from '../../../base/async/interruptible.js';
 import { concatBytes } from '../../../base/bytes.js';
 import { type Digest, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { yieldTurn } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
-import { digestBlob } from '../../../blake3/hasher.js';
-import { createCutter, defaultChunking } from '../../../chunk/chunking.js';
-import { StreamCutter } from '../../../chunk/cutter.js';
+import { createCutter, defaultChunking } from '../../../format/chunk/chunking.js';
+import { StreamCutter } from '../../../format/chunk/cutter.js';
 import {
   ChunkingFunction_Value,
   DigestFunction_Value,
@@ -15,9 +14,10 @@ import {
   type SpliceBlobRequest,
   type SplitBlobRequest,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { sha256Digest } from '../../../reference/sha256-store.js';
+import { digestBlob } from '../../../lib/blake3/hasher.js';
+import { sha256Digest } from '../../../names/reference/sha256-store.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
-import type { GatewayReading } from '../gateway-parts.js';
+import type { GatewayReading } from '../gateway-deps.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
 /** Stores the chunks of a blob, and says which they are. */

@@ -20,9 +20,9 @@ import { type BatchReadParts, findBlobs, type Planned, readPlanned } from '../..
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsParts, missingIndexes } from '../../rpc/blobs/missing-digests.js';
-import { concurrently } from '../../rpc/concurrently.js';
-import type { RpcParts } from '../../rpc/rpc-parts.js';
-import type { GatewayReading } from '../gateway-parts.js';
+import { concurrently } from '../../rpc/call/concurrently.js';
+import type { RpcParts } from '../../rpc/call/rpc-deps.js';
+import type { GatewayReading } from '../gateway-deps.js';
 import { spliceBlob, splitBlob } from './blob-chunks.js';
 import { walkTree } from './directory-tree.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';

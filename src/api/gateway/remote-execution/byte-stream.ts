@@ -11,9 +11,9 @@ import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import { openPart } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
-import type { RpcParts } from '../../rpc/rpc-parts.js';
-import { untilAborted } from '../../rpc/until-aborted.js';
-import type { GatewayReading } from '../gateway-parts.js';
+import type { RpcParts } from '../../rpc/call/rpc-deps.js';
+import { untilAborted } from '../../rpc/call/until-aborted.js';
+import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { storeFor } from './remote-digest.js';
 import { type BlobResource, parseResourceName } from './resource-name.js';

@@ -1,9 +1,9 @@
 // GetTree: all directories below one, each once. What is missing is left out, as the API asks for.
 
+import { yieldTurn } from '../../../base/async/interruptible.js';
 import type { NamedBlobs } from '../../../base/blob-store.js';
 import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { yieldTurn } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
 import {
   type Directory,

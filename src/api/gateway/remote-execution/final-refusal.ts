@@ -2,7 +2,7 @@
 // times more, for three seconds in all, while its action waits. So it hears of an error that it takes as final: it warns, and goes on.
 
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { publicMessage } from '../../error-map.js';
+import { publicMessage } from '../../common/error-map.js';
 
 export async function orFinalRefusal<T>(storing: Promise<T>): Promise<T> {
   try {

@@ -5,7 +5,7 @@ import { type Digest, hashLength, toDigest, toHash } from '../../../base/digest.
 import { limits } from '../../../base/limits.js';
 import type { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { AskedDigests } from '../../rpc/blobs/missing-digests.js';
-import { continues, FieldList, numberIn } from '../../rpc/lane/field-list.js';
+import { continues, FieldList, numberIn } from '../../rpc/fast-path/field-list.js';
 import { fromRemoteDigest } from './remote-digest.js';
 
 const [instanceTag, digestTag, functionTag] = [0x0a, 0x12, 0x18];

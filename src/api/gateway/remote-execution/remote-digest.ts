@@ -8,7 +8,7 @@ import {
   DigestFunction_Value,
   type Digest as DigestMessage,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import type { GatewayReading } from '../gateway-parts.js';
+import type { GatewayReading } from '../gateway-deps.js';
 
 /** SHA-256 where the client does not say: those that know BLAKE3 always do. `invalid_argument` for other functions. */
 export function storeFor(

@@ -11,8 +11,8 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
-import type { RpcParts } from '../../rpc/rpc-parts.js';
-import type { GatewayParts } from '../gateway-parts.js';
+import type { RpcParts } from '../../rpc/call/rpc-deps.js';
+import type { GatewayParts } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';

@@ -1,7 +1,7 @@
 // The first bytes of a WriteRequest, until they tell whether only the bytes of its data follow. Its other fields come before the
 // data: the offset and whether it is the last. A message with a name, or in another order, is decoded as a whole.
 
-import type { MessagePrefix } from '../../rpc/lane/chunk-prefix.js';
+import type { MessagePrefix } from '../../rpc/fast-path/chunk-prefix.js';
 
 const [offsetTag, finishTag, dataTag] = [0x10, 0x18, 0x52];
 /** Three tags, a number of ten bytes, one of one byte, and the length of the longest message that is taken. */

@@ -11,13 +11,13 @@ import { Type } from '@sinclair/typebox';
 import { hashKey } from '../../../base/digest.js';
 import type { ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { type Reference, readReference } from '../../../reference/reference.js';
-import { type AnswerHeaders, jsonAnswer } from '../../http/answer.js';
+import { type Reference, readReference } from '../../../names/reference/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
+import { type AnswerHeaders, jsonAnswer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
-import type { GatewayParts } from '../gateway-parts.js';
+import type { GatewayParts } from '../gateway-deps.js';
 import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
 /** What a task's headers say, by the names under which it is kept. */

@@ -3,11 +3,11 @@
 
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
 import { CairnError } from '../../../base/errors.js';
-import { digestBlob } from '../../../blake3/hasher.js';
+import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { Need } from '../../auth/principal.js';
-import { type Answer, jsonAnswer } from '../answer.js';
 import { blobTag, checkConditions, conditionOf, requireConditions } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
+import { type Answer, jsonAnswer } from '../response.js';
 import type { Route } from '../router.js';
 import { readJson } from './json-body.js';
 import { readQuery } from './read-query.js';

@@ -1,6 +1,6 @@
 // All routes of the file API, which follows the LumeoFS document, and the OpenAPI document that describes them to programs.
 
-import { jsonAnswer } from '../answer.js';
+import { jsonAnswer } from '../response.js';
 import type { Route } from '../router.js';
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';

@@ -6,7 +6,6 @@ import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { type HealthReport, healthParts, healthStates } from '../../../base/health.js';
 import { limits } from '../../../base/limits.js';
-import { parseChunkId } from '../../../chunk/chunk.js';
 import {
   type Cluster,
   type ClusterHealthSource,
@@ -19,10 +18,11 @@ import {
   rebalanceStrategies,
   recoveryPriorities,
 } from '../../../cluster/cluster.js';
-import type { FileCounts } from '../../../file/file-info.js';
-import type { FileService } from '../../../file/file-service.js';
-import { resolvePage } from '../../../file/page.js';
+import { parseChunkId } from '../../../format/chunk/chunk.js';
 import type { KvStore } from '../../../meta/kv.js';
+import type { FileCounts } from '../../../names/file/file-info.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import { resolvePage } from '../../../names/file/page.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { count, oneOf, pageData, pageQuery, time } from './schemas.js';
 

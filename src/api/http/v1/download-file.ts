@@ -4,14 +4,14 @@
 import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
 import type { Random } from '../../../base/random.js';
-import type { FileInfo } from '../../../file/file-info.js';
-import type { OpenFile } from '../../../file/open-file.js';
+import type { FileInfo } from '../../../names/file/file-info.js';
+import type { OpenFile } from '../../../names/file/open-file.js';
 import type { Part } from '../../flow/read-ahead.js';
 import { codingWeights } from '../accept-encoding.js';
-import { type Answer, piecesOf } from '../answer.js';
 import { blobTag, lastModified } from '../conditions.js';
-import { answerByCondition, answerContent } from '../content-answer.js';
+import { answerByCondition, answerContent } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
+import { type Answer, piecesOf } from '../response.js';
 import { inlineManifest } from './inline-manifest.js';
 import { throughZlib } from './through-zlib.js';
 

@@ -1,7 +1,7 @@
 // The route of a file's bytes, which workers serve, too.
 
 import type { Random } from '../../../base/random.js';
-import type { FileService } from '../../../file/file-service.js';
+import type { FileService } from '../../../names/file/file-service.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { downloadFile } from './download-file.js';
 import { versionQuery } from './schemas.js';

@@ -5,7 +5,10 @@ import { parseHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
-import type { FileService } from '../../../file/file-service.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import { type ApiRoute, apiRoute } from './api-route.js';
+import { wrongParameter } from './check-shape.js';
+import { fileContentRoute } from './file-content-route.js';
 import {
   chunkData,
   digest,
@@ -15,10 +18,7 @@ import {
   listedFile,
   listedFileData,
   pageOf,
-} from '../../file-shapes.js';
-import { type ApiRoute, apiRoute } from './api-route.js';
-import { wrongParameter } from './check-shape.js';
-import { fileContentRoute } from './file-content-route.js';
+} from './file-shapes.js';
 import { fileUploadRoute } from './file-upload-route.js';
 import { chunksQuery, count, ifExistsQuery, pageData, pageQuery, version, versionQuery } from './schemas.js';
 import { whenFile } from './when-file.js';

@@ -1,7 +1,7 @@
 // Clients check a download against the file's manifest. A short manifest travels in a header, which saves them a request.
 
 import { limits } from '../../../base/limits.js';
-import type { OpenFile } from '../../../file/open-file.js';
+import type { OpenFile } from '../../../names/file/open-file.js';
 import type { Exchange } from '../exchange.js';
 
 /** The value of `Cairn-Manifest`: the manifest in base64. Undefined if the request does not ask for it, or if it is long. */

@@ -7,7 +7,7 @@ import { DataStore, Upload } from '@tus/server';
 import { formatTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import type { UploadInfo, UploadSessions } from '../../../file/upload-sessions.js';
+import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 
 /** The name under which the metadata of a new upload say on how many nodes it must be. It is not kept with the others. */
 export const copiesMetadata = 'cairn-copies';

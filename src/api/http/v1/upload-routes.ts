@@ -4,16 +4,16 @@
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
-import { formatChecksum } from '../../../chunk/chunk.js';
 import type { Cluster } from '../../../cluster/cluster.js';
-import type { UploadInfo, UploadSessions } from '../../../file/upload-sessions.js';
-import { pageOf, receivedChunk, storedFile, storedFileData } from '../../file-shapes.js';
+import { formatChecksum } from '../../../format/chunk/chunk.js';
+import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
 import { wantedCopies } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { wrongParameter } from './check-shape.js';
 import { decodedBody, isEncoded } from './decoded-body.js';
+import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
 import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { whenFile } from './when-file.js';
 

@@ -1,6 +1,6 @@
 // The conditions of a request that changes a file are checked against its latest version.
 
-import type { Condition } from '../../../file/version-adder.js';
+import type { Condition } from '../../../names/file/version-adder.js';
 import { blobTag } from '../conditions.js';
 import type { CheckTag } from './api-route.js';
 

@@ -1,10 +1,10 @@
 // What a batch needs to know of the call it answers.
 
 import { Code, type HandlerContext } from '@connectrpc/connect';
-import type { ErrorContext } from '../../error-map.js';
+import type { ErrorContext } from '../../common/error-map.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
-import { callStateKey } from '../call-state.js';
-import type { RpcParts } from '../rpc-parts.js';
+import { callStateKey } from '../call/call-state.js';
+import type { RpcParts } from '../call/rpc-deps.js';
 
 export interface BatchCall {
   readonly signal: AbortSignal;

@@ -11,7 +11,7 @@ import type {
   BatchWriteResponse_Item,
   ItemStatus,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
-import type { RpcParts } from '../rpc-parts.js';
+import type { RpcParts } from '../call/rpc-deps.js';
 import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';
 import { itemFailure, itemSuccess } from './item-status.js';

@@ -4,10 +4,10 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
 import type { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Protocol } from '../../../gen/zako/v1/net/net_pb.js';
-import { callerKey } from '../call-state.js';
-import { localEndpoint, toSocketAddress } from '../peer.js';
-import type { RpcParts } from '../rpc-parts.js';
-import { untilAborted } from '../until-aborted.js';
+import { localEndpoint, toSocketAddress } from '../../common/peer.js';
+import { callerKey } from '../call/call-state.js';
+import type { RpcParts } from '../call/rpc-deps.js';
+import { untilAborted } from '../call/until-aborted.js';
 import { missingDigests } from './missing-digests.js';
 
 type Parts = Pick<

@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../rpc-parts.js';
+import type { RpcParts } from '../call/rpc-deps.js';
 import { blobBlocks } from './blob-blocks.js';
 import { fromDigestMessage } from './digest-message.js';
 

@@ -3,7 +3,7 @@
 import { create } from '@bufbuild/protobuf';
 import { limits } from '../../../base/limits.js';
 import { type ItemStatus, ItemStatusSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
-import { type ErrorContext, toConnectError } from '../../error-map.js';
+import { type ErrorContext, toConnectError } from '../../common/error-map.js';
 
 /** All successful items share this one message, so that none has to be made for each. */
 export const itemSuccess: ItemStatus = create(ItemStatusSchema);

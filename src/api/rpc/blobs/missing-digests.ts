@@ -7,7 +7,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
-import { concurrently } from '../concurrently.js';
+import { concurrently } from '../call/concurrently.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export interface MissingDigestsParts extends LookupParts {

@@ -7,7 +7,7 @@ import { limits } from '../../../base/limits.js';
 import type { ReadSliceRequest } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { ReadAheadParts } from '../../flow/read-ahead.js';
 import { SlicePieces } from '../../flow/slice-pieces.js';
-import type { RpcParts } from '../rpc-parts.js';
+import type { RpcParts } from '../call/rpc-deps.js';
 import { untilCanceled } from './blob-blocks.js';
 
 type Parts = Pick<RpcParts, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadParts, 'recycles'>;

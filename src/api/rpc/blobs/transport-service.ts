@@ -2,7 +2,7 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../rpc-parts.js';
+import type { RpcParts } from '../call/rpc-deps.js';
 import { download } from './download.js';
 import { upload } from './upload.js';
 

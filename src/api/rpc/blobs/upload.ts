@@ -7,8 +7,8 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../rpc-parts.js';
-import { untilAborted } from '../until-aborted.js';
+import type { RpcParts } from '../call/rpc-deps.js';
+import { untilAborted } from '../call/until-aborted.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export type UploadParts = Pick<RpcParts, 'store' | 'keptUntil'>;

@@ -3,7 +3,6 @@
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError } from '../../../base/errors.js';
 import type { ClusterTask } from '../../../cluster/tasks.js';
-import type { FileInfo } from '../../../file/file-info.js';
 import {
   type Event,
   EventKind,
@@ -11,6 +10,7 @@ import {
   Task_Phase as Phase,
   type TaskSchema,
 } from '../../../gen/cairn/v1/event_service_pb.js';
+import type { FileInfo } from '../../../names/file/file-info.js';
 
 export function toFileMessage(info: FileInfo): MessageInitShape<typeof FileInfoSchema> {
   const { fileId, name, version, size, contentType = '', createdAt, modifiedAt } = info;

@@ -1,18 +1,18 @@
 // cairn.v1.EventService: what happens in the cluster, and short answers about many nodes or files at once.
 
 import type { ServiceImpl } from '@connectrpc/connect';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { refuseWhenCanceled } from '../../../base/interruptible.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMember } from '../../../cluster/cluster-member.js';
 import type { Tasks } from '../../../cluster/tasks.js';
-import type { FileService } from '../../../file/file-service.js';
 import type { EventService } from '../../../gen/cairn/v1/event_service_pb.js';
-import { concurrently } from '../concurrently.js';
-import { toStatusMessage } from '../node-messages.js';
-import type { ServingState } from '../serving-state.js';
-import { firstAborted } from '../until-aborted.js';
-import { untilDraining } from '../until-draining.js';
+import type { FileService } from '../../../names/file/file-service.js';
+import type { ServingState } from '../../common/serving-state.js';
+import { concurrently } from '../call/concurrently.js';
+import { toStatusMessage } from '../call/node-messages.js';
+import { firstAborted } from '../call/until-aborted.js';
+import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
 import { placeBehind } from './event-source.js';
 import { messageStream } from './message-stream.js';

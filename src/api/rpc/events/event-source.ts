@@ -8,12 +8,12 @@ import { limits } from '../../../base/limits.js';
 import { decodeNodeRow, maintenancePrefix, nodesPrefix } from '../../../cluster/node-rows.js';
 import type { Nodes } from '../../../cluster/nodes.js';
 import { decodeTask, tasksPrefix } from '../../../cluster/tasks.js';
-import { decodeFileRow, fileInfo, fileKeys } from '../../../file/file-rows.js';
 import { ChangeType, type Event, EventSchema, StreamEvent_Type } from '../../../gen/cairn/v1/event_service_pb.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KvEvent, KvStore, Operation } from '../../../meta/kv.js';
-import { placementKey } from '../../../replication/placement.js';
-import { toNodeMessage } from '../node-messages.js';
+import { decodeFileRow, fileInfo, fileKeys } from '../../../names/file/file-rows.js';
+import { placementKey } from '../../../store/replicated/placement/placement.js';
+import { toNodeMessage } from '../call/node-messages.js';
 import { toFileMessage, toTaskMessage } from './event-messages.js';
 
 export interface EventSourceParts {

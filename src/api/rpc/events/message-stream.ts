@@ -7,8 +7,8 @@ import type {
   MessageStreamRequest,
   MessageStreamResponseSchema,
 } from '../../../gen/cairn/v1/event_service_pb.js';
-import { besides } from '../besides.js';
-import { untilAborted } from '../until-aborted.js';
+import { besides } from '../call/merge-streams.js';
+import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
 import { type EventPlace, placeBehind } from './event-source.js';
 import { type PlacedEventsParts, placedEvents } from './placed-events.js';

@@ -1,7 +1,7 @@
 // Events, and now and then how far they are. The metadata remembers its changes for minutes: a caller who is cut off after a long silence
 // could not go on behind the last event.
 
-import { backoff } from '../../../base/backoff.js';
+import { backoff } from '../../../base/async/backoff.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';

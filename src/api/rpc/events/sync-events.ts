@@ -3,7 +3,7 @@
 import { CairnError } from '../../../base/errors.js';
 import { uniqueName } from '../../../base/random.js';
 import type { Event, SyncEventsRequest } from '../../../gen/cairn/v1/event_service_pb.js';
-import { untilAborted } from '../until-aborted.js';
+import { untilAborted } from '../call/until-aborted.js';
 import { placeBehind, sendEvent, sendMark } from './event-source.js';
 import { type PlacedEventsParts, placedEvents } from './placed-events.js';
 

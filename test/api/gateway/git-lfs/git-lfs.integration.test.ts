@@ -3,10 +3,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { expect, it, vi } from 'vitest';
 import { parseHash } from '../../../../src/base/digest.js';
-import { digestBlob } from '../../../../src/blake3/hasher.js';
 import { connect } from '../../../../src/client/connect.js';
-import { encodeTarget } from '../../../../src/reference/target.js';
-import type { ServerConfig } from '../../../../src/server/config.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { encodeTarget } from '../../../../src/names/reference/target.js';
+import type { ServerConfig } from '../../../../src/server/config/config.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { serve } from '../../../support/served.js';

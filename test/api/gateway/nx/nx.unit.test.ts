@@ -1,10 +1,10 @@
 // What Nx hears when its cache cannot serve it. Everything else is in `gateways.integration.test.ts`.
 
 import { expect, it } from 'vitest';
-import type { GatewayParts } from '../../../../src/api/gateway/gateway-parts.js';
+import type { GatewayParts } from '../../../../src/api/gateway/gateway-deps.js';
 import { nxRoutes } from '../../../../src/api/gateway/nx/nx.js';
-import { Refusal } from '../../../../src/api/http/answer.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
+import { Refusal } from '../../../../src/api/http/response.js';
 import { CairnError, type ErrorCode } from '../../../../src/base/errors.js';
 
 it.each(['no_space', 'not_found'] satisfies ErrorCode[])(

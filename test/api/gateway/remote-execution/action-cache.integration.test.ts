@@ -3,7 +3,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import type { GatewayParts } from '../../../../src/api/gateway/gateway-parts.js';
+import type { GatewayParts } from '../../../../src/api/gateway/gateway-deps.js';
 import { getActionResult, updateActionResult } from '../../../../src/api/gateway/remote-execution/action-cache.js';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
@@ -12,8 +12,8 @@ import {
   GetActionResultRequestSchema,
   UpdateActionResultRequestSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
-import { References } from '../../../../src/reference/references.js';
-import { Sha256Store, sha256Digest } from '../../../../src/reference/sha256-store.js';
+import { References } from '../../../../src/names/reference/references.js';
+import { Sha256Store, sha256Digest } from '../../../../src/names/reference/sha256-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { keepSeconds, withCache } from '../../../support/small-cache.js';
 

@@ -12,7 +12,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hasZstd } from '../../../../src/api/gateway/remote-execution/zstd.js';
 import { hashHex } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
-import { digestBlob } from '../../../../src/blake3/hasher.js';
 import {
   ActionCache,
   type ActionResultSchema,
@@ -24,6 +23,7 @@ import {
   TreeSchema,
 } from '../../../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../../src/gen/google/bytestream/bytestream_pb.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { type Served, serve } from '../../../support/served.js';
 
 const { SHA256, BLAKE3 } = DigestFunction_Value;

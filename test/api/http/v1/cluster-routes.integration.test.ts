@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
-import { digestBlob } from '../../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { FileServer } from '../../../support/file-server.js';
 
 const bytes = Buffer.from('some blob');

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
-import { digestBlob } from '../../../../src/blake3/hasher.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { FileServer, type JsonObject } from '../../../support/file-server.js';
 import { type FormFile, formHeaders, formOf } from '../../../support/multipart.js';
 import { seededRandom } from '../../../support/random.js';

@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import { batchRead } from '../../../../src/api/rpc/blobs/batch-read.js';
 import { limits } from '../../../../src/base/limits.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
-import { MemoryStore } from '../../../../src/cas/memory-store.js';
 import { BatchReadRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
 
 it('lets others have their turns between the reads of a store that never waits', async () => {

@@ -4,8 +4,8 @@ import { missingDigests } from '../../../../src/api/rpc/blobs/missing-digests.js
 import type { BlobHash } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { TurnBudget } from '../../../../src/base/node/turn-budget.js';
-import { MemoryStore } from '../../../../src/cas/memory-store.js';
 import { DigestSchema } from '../../../../src/gen/zako/v1/digest/digest_pb.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { freshBlob } from '../../../conformance/wire-blobs.js';
 
 const never = new AbortController().signal;

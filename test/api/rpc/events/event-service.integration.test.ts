@@ -3,7 +3,6 @@ import { type Client, createClient } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { errorCode } from '../../../../src/base/errors.js';
-import { digestBlob } from '../../../../src/blake3/hasher.js';
 import { transportOver } from '../../../../src/client/grpc/connect-transport.js';
 import { type ClientTransport, openNodeTransport } from '../../../../src/client/node-transport.js';
 import {
@@ -16,6 +15,7 @@ import {
   type SyncEventsRequestSchema,
   Task_Phase,
 } from '../../../../src/gen/cairn/v1/event_service_pb.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { FileServer } from '../../../support/file-server.js';
 
 let server: FileServer;

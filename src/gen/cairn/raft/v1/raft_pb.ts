@@ -716,7 +716,7 @@ export const KeyValueSchema: GenMessage<KeyValue> = /*@__PURE__*/
   messageDesc(file_cairn_raft_v1_raft, 14);
 
 /**
- * A message of the algorithm; src/raft/message.ts says what each means.
+ * A message of the algorithm; src/lib/raft/message.ts says what each means.
  *
  * @generated from message cairn.raft.v1.Message
  */

@@ -1,0 +1,167 @@
+// The one table from our error codes to those of the transports. A code without a row fails to compile. An error that is not
+// meant for callers leaves as `internal` with a fixed message; its cause goes to the log.
+
+import { Code, ConnectError } from '@connectrpc/connect';
+import { codeToString } from '@connectrpc/connect/protocol-connect';
+import { formatTime } from '../../base/clock.js';
+import { CairnError, type ErrorCode, type ErrorSubject, errorCode, errorCodeHeader } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+
+/** The errors of the LumeoFS faces: their names by their numbers. */
+export const lumeoNames = {
+  1001: 'INVALID_PARAMETER',
+  1002: 'FILE_NOT_FOUND',
+  1003: 'FILE_ALREADY_EXISTS',
+  1004: 'CHUNK_NOT_FOUND',
+  1005: 'NODE_NOT_FOUND',
+  2001: 'NO_AVAILABLE_NODE',
+  2002: 'INSUFFICIENT_REPLICAS',
+  2003: 'REPLICATION_FAILED',
+  3001: 'NETWORK_ERROR',
+  3002: 'TIMEOUT',
+  3003: 'CONNECTION_REFUSED',
+  4001: 'INTERNAL_ERROR',
+  4002: 'RAFT_ERROR',
+  4003: 'STORAGE_ERROR',
+  5001: 'AUTHENTICATION_FAILED',
+  5002: 'PERMISSION_DENIED',
+} as const;
+
+type LumeoCode = keyof typeof lumeoNames;
+
+interface Row {
+  readonly connect: Code;
+  readonly http: number;
+  readonly lumeo: LumeoCode;
+}
+
+const errorTable: Record<ErrorCode, Row> = {
+  invalid_argument: { connect: Code.InvalidArgument, http: 400, lumeo: 1001 },
+  not_found: { connect: Code.NotFound, http: 404, lumeo: 1001 },
+  already_exists: { connect: Code.AlreadyExists, http: 409, lumeo: 1003 },
+  out_of_range: { connect: Code.OutOfRange, http: 416, lumeo: 1001 },
+  digest_mismatch: { connect: Code.InvalidArgument, http: 400, lumeo: 1001 },
+  failed_precondition: { connect: Code.FailedPrecondition, http: 412, lumeo: 1001 },
+  no_node: { connect: Code.Unavailable, http: 503, lumeo: 2001 },
+  too_few_replicas: { connect: Code.Unavailable, http: 503, lumeo: 2002 },
+  replication_failed: { connect: Code.Unavailable, http: 503, lumeo: 2003 },
+  timeout: { connect: Code.DeadlineExceeded, http: 504, lumeo: 3002 },
+  unavailable: { connect: Code.Unavailable, http: 503, lumeo: 3001 },
+  canceled: { connect: Code.Canceled, http: 499, lumeo: 3001 },
+  unimplemented: { connect: Code.Unimplemented, http: 501, lumeo: 1001 },
+  conflict: { connect: Code.Aborted, http: 409, lumeo: 3001 },
+  corrupt: { connect: Code.DataLoss, http: 500, lumeo: 4003 },
+  storage: { connect: Code.Internal, http: 500, lumeo: 4003 },
+  no_space: { connect: Code.ResourceExhausted, http: 507, lumeo: 4003 },
+  too_large: { connect: Code.ResourceExhausted, http: 413, lumeo: 1001 },
+  overloaded: { connect: Code.ResourceExhausted, http: 429, lumeo: 3001 },
+  unauthenticated: { connect: Code.Unauthenticated, http: 401, lumeo: 5001 },
+  permission_denied: { connect: Code.PermissionDenied, http: 403, lumeo: 5002 },
+  internal: { connect: Code.Internal, http: 500, lumeo: 4001 },
+};
+
+/** The number of a `not_found`, by the kind of thing that was not found. Kinds without a row have that of a wrong parameter. */
+const notFoundTable: Partial<Record<ErrorSubject['kind'], LumeoCode>> = {
+  file: 1002,
+  upload: 1002,
+  chunk: 1004,
+  node: 1005,
+};
+
+/** The number for a group of nodes without a leader. */
+const leaderless: LumeoCode = 4002;
+
+/** What a caller reads in place of a message that is not meant for callers. */
+export const internalMessage = 'internal error';
+
+export interface ErrorContext {
+  readonly logger: Logger;
+  /** `package.Service/Method`. */
+  readonly method: string;
+  readonly callId: string;
+  /** The zako Transport service reports a range outside the blob as InvalidArgument. */
+  readonly outOfRange: Code.InvalidArgument | Code.OutOfRange;
+}
+
+export function httpStatus(code: ErrorCode): number {
+  return errorTable[code].http;
+}
+
+/** Faults of this server, as against mistakes of the caller: their causes belong in the log. */
+export function isServerFault(code: ErrorCode): boolean {
+  return httpStatus(code) === 500;
+}
+
+/**
+ * Translates an error for the wire, and logs it if it is this server's fault. A ConnectError comes from the transport and
+ * keeps its code. Where the status says less than our code, a header carries the code.
+ */
+export function toConnectError(error: unknown, context: ErrorContext): ConnectError {
+  if (error instanceof ConnectError) {
+    const message = shortened(error.rawMessage);
+    return message === error.rawMessage ? error : new ConnectError(message, error.code, error.metadata);
+  }
+  const code = errorCode(error);
+  if (isServerFault(code)) {
+    context.logger.error({ err: error, code, method: context.method, call: context.callId }, 'call failed');
+  }
+  return asConnectError(error, context.outOfRange);
+}
+
+/** Translates an error for the wire without logging it. */
+export function asConnectError(error: unknown, outOfRange: ErrorContext['outOfRange'] = Code.OutOfRange): ConnectError {
+  const code = errorCode(error);
+  const connect = code === 'out_of_range' ? outOfRange : errorTable[code].connect;
+  const isTold = codeToString(connect) === code;
+  return new ConnectError(publicMessage(error), connect, isTold ? undefined : { [errorCodeHeader]: code });
+}
+
+/** What a caller reads in place of a message that names a path on the server's disk: paths are for the log alone. */
+const placelessMessages: Partial<Record<ErrorCode, string>> = {
+  corrupt: 'what the server has stored is damaged',
+  storage: 'the disk of the server fails',
+  no_space: 'the disk of the server is full',
+  overloaded: 'the server has too many files open',
+};
+
+/** The message of an error, as a caller may read it. */
+export function publicMessage(error: unknown): string {
+  if (!(error instanceof CairnError) || error.code === 'internal') return internalMessage;
+  const placeless = error.message.includes('/') ? placelessMessages[error.code] : undefined;
+  return error.publicMessage ?? placeless ?? shortened(error.message);
+}
+
+/** Messages quote their callers' input, which may be long. The result has no lone surrogates, which no protocol can send. */
+export function shortened(text: string): string {
+  const half = limits.errorMessageCharactersMax / 2;
+  const short = text.length <= 2 * half ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`;
+  return short.replace(/\p{Surrogate}/gu, '\uFFFD');
+}
+
+/** An error as both LumeoFS faces print it. */
+export interface LumeoError {
+  readonly code: LumeoCode;
+  readonly message: string;
+  readonly error: (typeof lumeoNames)[LumeoCode];
+  /** The name of what the error is about, and when it happened. */
+  readonly details: Readonly<Record<string, string>>;
+}
+
+/** `now` in milliseconds of Unix time. The caller logs what is this server's fault. */
+export function toLumeoError(error: unknown, now: number): LumeoError {
+  const code = errorCode(error);
+  const subject = error instanceof CairnError ? error.subject : undefined;
+  const missing = code === 'not_found' && subject !== undefined ? notFoundTable[subject.kind] : undefined;
+  const number = missing ?? (subject?.kind === 'leader' ? leaderless : errorTable[code].lumeo);
+  const about = subject && {
+    [subject.kind === 'parameter' ? 'parameter' : `${subject.kind}_id`]: shortened(subject.id),
+  };
+  const absent = subject?.version === undefined ? subject?.kind : `version ${subject.version}`;
+  return {
+    code: number,
+    message: missing === undefined ? publicMessage(error) : `${absent} not found`,
+    error: lumeoNames[number],
+    details: { ...(subject?.kind !== 'leader' && about), timestamp: formatTime(now) },
+  };
+}

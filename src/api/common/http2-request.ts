@@ -1,0 +1,195 @@
+// A stream of HTTP/2 as a request and a response like those of Node's HTTP/1.1 server, so that one handler serves both versions.
+
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+import { Readable, Writable } from 'node:stream';
+import { dateAt, systemClock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { HeaderBlock, type HeaderFields } from '../../lib/http2/header-block.js';
+import { errorCodes } from '../../lib/http2/protocol.js';
+import type { ServerStream } from '../../lib/http2/server-stream.js';
+import { cutOff } from '../flow/cut-off.js';
+import { RunList } from '../flow/run-list.js';
+
+type Callback = (error?: Error | null) => void;
+
+/** To be called in the turn of the event loop in which the stream comes. */
+export function requestOf(stream: ServerStream): { request: Http2Request; response: Http2Response } {
+  const request = new Http2Request(stream);
+  const response = new Http2Response(stream);
+  stream.listen({
+    data: (piece) => request.receive(piece),
+    end: () => request.receiveEnd(),
+    closed() {
+      if (!request.complete) request.destroy(cutOff());
+      if (!stream.isAnswered) response.destroy();
+    },
+  });
+  return { request, response };
+}
+
+export class Http2Request extends Readable {
+  readonly httpVersion = '2.0';
+  readonly httpVersionMajor = 2;
+  readonly method: string;
+  url: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: Socket;
+  /** The whole body has come. */
+  complete = false;
+  receivedBytes = 0;
+  /** Bytes that came while nobody asked for them. Short ones are joined here: a Readable would keep each as it came. */
+  #held = new RunList();
+  #heldBytes = 0;
+  #isWanted = false;
+  /** Bytes that are being read. Until the next are asked for, their sender does not get them granted again. */
+  #passedBytes = 0;
+
+  constructor(readonly http2: ServerStream) {
+    // One piece is asked for at a time.
+    super({ highWaterMark: 1 });
+    const { headers, socket } = http2;
+    this.method = headers[':method'] ?? '';
+    this.url = headers[':path'] ?? '';
+    headers.host ??= headers[':authority'];
+    this.headers = headers;
+    this.socket = socket;
+  }
+
+  receive(piece: Buffer): void {
+    this.receivedBytes += piece.length;
+    if (this.destroyed) {
+      this.http2.taken(piece.length);
+      return;
+    }
+    if (piece.length === 0) return;
+    if (this.#isWanted) {
+      this.#pass([piece]);
+      return;
+    }
+    this.#held.push(piece);
+    this.#heldBytes += piece.length;
+  }
+
+  receiveEnd(): void {
+    this.complete = true;
+    if (this.#heldBytes === 0) this.push(null);
+  }
+
+  override _read(): void {
+    this.#grant();
+    if (this.#heldBytes === 0) return;
+    const { runs } = this.#held;
+    this.#held = new RunList();
+    this.#heldBytes = 0;
+    this.#pass(runs);
+    if (this.complete) this.push(null);
+  }
+
+  #pass(runs: readonly Uint8Array[]): void {
+    for (const run of runs) {
+      this.#passedBytes += run.length;
+      // True when a listener has taken it already.
+      this.#isWanted = this.push(run);
+    }
+    if (this.#isWanted) this.#grant();
+  }
+
+  /** All that was passed has been read. */
+  #grant(): void {
+    this.http2.taken(this.#passedBytes);
+    this.#passedBytes = 0;
+    this.#isWanted = true;
+  }
+
+  /** As with HTTP/1.1, the error is for those who listen. */
+  override _destroy(error: Error | null, callback: Callback): void {
+    // Who still sends may go on, to nobody.
+    this.http2.taken(this.#heldBytes + this.#passedBytes);
+    callback(this.listenerCount('error') === 0 ? null : error);
+  }
+}
+
+/** Headers that are about a connection of HTTP/1.1. */
+const http1Headers = new Set(['connection', 'keep-alive', 'transfer-encoding']);
+
+type Headers = Readonly<Record<string, string | number | readonly string[] | undefined>>;
+
+export class Http2Response extends Writable {
+  statusCode = 200;
+  headersSent = false;
+  readonly #headers: Record<string, HeaderFields[string]> = {};
+  #trailers: HeaderBlock | undefined;
+  /** The head has left, and not only been decided. */
+  #hasBegun = false;
+  /** A short piece of the body was accepted before it has left. */
+  #isAhead = false;
+
+  constructor(readonly http2: ServerStream) {
+    super();
+  }
+
+  setHeader(name: string, value: string | number | readonly string[]): this {
+    const lowerCase = name.toLowerCase();
+    if (!http1Headers.has(lowerCase)) this.#headers[lowerCase] = value;
+    return this;
+  }
+
+  /** The head leaves with the first bytes of the body, with the end, or with `flushHeaders`. */
+  writeHead(status: number, headers: Headers = {}): this {
+    this.statusCode = status;
+    this.headersSent = true;
+    for (const [name, value] of Object.entries(headers)) if (value !== undefined) this.setHeader(name, value);
+    return this;
+  }
+
+  flushHeaders(): void {
+    if (!this.#hasBegun) this.#begin(false);
+  }
+
+  writeContinue(): void {
+    this.http2.respond(new HeaderBlock({ ':status': 100 }));
+  }
+
+  addTrailers(trailers: Headers): void {
+    const fields = Object.entries(trailers).filter(([, value]) => value !== undefined) as [string, string][];
+    if (fields.length > 0) this.#trailers = new HeaderBlock(Object.fromEntries(fields));
+  }
+
+  #begin(isEnd: boolean): void {
+    this.#hasBegun = true;
+    this.headersSent = true;
+    const date = dateAt(systemClock.now()).toUTCString();
+    this.http2.respond(new HeaderBlock({ ':status': this.statusCode, date, ...this.#headers }), isEnd);
+  }
+
+  override _write(bytes: Uint8Array, _encoding: string, callback: Callback): void {
+    this.flushHeaders();
+    if (bytes.length <= limits.copiedPayloadBytesMax && !this.#isAhead) {
+      // The end of a small answer leaves with it.
+      this.#isAhead = true;
+      this.http2.write(bytes, () => {
+        this.#isAhead = false;
+      });
+      callback();
+      return;
+    }
+    // Whoever waits for a response that is gone must not take this for success.
+    this.http2.write(bytes, () => callback(this.destroyed ? cutOff() : null));
+  }
+
+  override _final(callback: Callback): void {
+    if (!this.#hasBegun && this.#trailers === undefined) {
+      this.#begin(true);
+      callback();
+      return;
+    }
+    this.flushHeaders();
+    this.http2.end(this.#trailers, callback);
+  }
+
+  override _destroy(error: Error | null, callback: Callback): void {
+    if (!this.http2.isAnswered) this.http2.reset(errorCodes.internalError);
+    callback(error);
+  }
+}

@@ -1,0 +1,31 @@
+// What gateways work with. Each gateway speaks the protocol of some build tools, over blobs and references.
+
+import type { NamedBlobs } from '../../base/blob-store.js';
+import type { NoteStore } from '../../base/key-record-store.js';
+import type { Random } from '../../base/random.js';
+import type { LfsObjects } from '../../names/reference/lfs-objects.js';
+import type { References } from '../../names/reference/references.js';
+
+/** What every thread has. */
+export interface GatewayReading {
+  /** Under their own names. */
+  readonly blobs: NamedBlobs;
+  /** The same blobs under their SHA-256. */
+  readonly sha256: NamedBlobs;
+  /** Has the references. */
+  readonly notes: NoteStore;
+  /** Counts whether somebody found what was stored under a key of this namespace. */
+  countLookup(namespace: string, isHit: boolean): void;
+}
+
+export interface GatewayParts extends GatewayReading {
+  readonly references: References;
+  readonly lfsObjects: LfsObjects;
+  readonly random: Random;
+  /** Whether this server speaks TLS. */
+  readonly isEncrypted: boolean;
+}
+
+/** Every gateway there is, by the name that switches it on. */
+export const gatewayNames = ['bazel', 'http', 'turbo', 'nx', 'lfs'] as const;
+export type GatewayName = (typeof gatewayNames)[number];

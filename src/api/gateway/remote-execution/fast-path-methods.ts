@@ -1,0 +1,134 @@
+// The calls of build tools that come most often, on the lane. The functions that answer are those of the general handler, but for
+// the bytes of single blobs, which go the way of Transport's.
+
+import { create, type DescMethodUnary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import { envelopeOf } from '../../../base/envelope.js';
+import {
+  ActionCache,
+  ContentAddressableStorage,
+  FindMissingBlobsRequestSchema,
+  FindMissingBlobsResponseSchema,
+  GetActionResultRequestSchema,
+} from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import {
+  ByteStream,
+  ReadRequestSchema,
+  type WriteRequest,
+  WriteRequestSchema,
+  WriteResponseSchema,
+} from '../../../gen/google/bytestream/bytestream_pb.js';
+import { BatchBuffers } from '../../flow/batch-buffers.js';
+import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
+import { missingIndexes } from '../../rpc/blobs/missing-digests.js';
+import type { MessageCost } from '../../rpc/call/message-limits.js';
+import { answerWithPart, messagesOf } from '../../rpc/fast-path/download.js';
+import { lookupsPerStep } from '../../rpc/fast-path/field-list.js';
+import type { LaneMethod, Serve } from '../../rpc/fast-path/method.js';
+import { messageReader } from '../../rpc/fast-path/request-messages.js';
+import { laneUnary } from '../../rpc/fast-path/unary.js';
+import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload-chunks.js';
+import type { GatewayReading } from '../gateway-deps.js';
+import { getActionResult } from './action-cache.js';
+import { batchReadBlobs, batchUpdateBlobs, findMissingBlobs, type Lookups } from './blob-storage.js';
+import { openResource, sentDigest, storeUnlessPresent, uploadedResource, writeResource } from './byte-stream.js';
+import { storeFor } from './remote-digest.js';
+import { RemoteDigestList } from './remote-digest-list.js';
+import type { BlobResource } from './resource-name.js';
+import { WritePrefix } from './write-prefix.js';
+import { compressed } from './zstd.js';
+
+/** ReadResponse.data: field 10, length-delimited. */
+const readDataTag = 0x52;
+
+const readReadRequest = messageReader(ReadRequestSchema);
+const readWriteRequest = messageReader(WriteRequestSchema);
+
+const readPlainFindMissing = messageReader(FindMissingBlobsRequestSchema);
+const readFindMissing = (message: Uint8Array, cost: MessageCost) =>
+  RemoteDigestList.parse(message) ?? readPlainFindMissing(message, cost);
+const readGetActionResult = messageReader(GetActionResultRequestSchema);
+const nothing = new Uint8Array(0);
+
+const writeRequests: ChunkMessageForm = {
+  newPrefix: () => new WritePrefix(),
+  readChunk: (message, cost) => readWriteRequest(message, cost).data,
+};
+
+/** Whether an upload is all in its first message, as those of small blobs are. */
+function isWhole({ finishWrite, data }: WriteRequest, { isCompressed, digest }: BlobResource): boolean {
+  return finishWrite && !isCompressed && data.length === digest.size;
+}
+
+function answerToWrite(answer: MessageInitShape<typeof WriteResponseSchema>): Uint8Array[] {
+  return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, answer)))];
+}
+
+export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMethod[] {
+  const read: Serve = async (_parts, call, messages) => {
+    const request = await messages.only('server-streaming', readReadRequest);
+    const opened = await openResource(parts, request);
+    if (!opened.isCompressed) return answerWithPart(call, opened, readDataTag);
+    const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
+    for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
+    call.throwIfAborted();
+    return [];
+  };
+  const write: Serve = async (_parts, call, messages) => {
+    const first = await messages.next(readWriteRequest);
+    const resource = uploadedResource(first);
+    if (isWhole(first!, resource)) {
+      // Copied, since the memory of the message is used again.
+      return answerToWrite(await storeUnlessPresent(parts, resource, first!.data.slice(), call.signal));
+    }
+    const sent = sentDigest(resource);
+    const batches = new BatchBuffers(sent.size, call.memory);
+    try {
+      const begun = { ...writeRequests, first: first!.data.slice() };
+      const chunks = new UploadChunks(messages, sent, batches, begun);
+      return answerToWrite(await writeResource(parts, resource, chunks.source, call.signal));
+    } finally {
+      batches.close();
+    }
+  };
+  const findMissing: Serve = async (_parts, call, messages) => {
+    const question = await messages.only('unary', readFindMissing);
+    try {
+      if (!(question instanceof RemoteDigestList)) {
+        const answer = await findMissingBlobs(parts, lookups, question, call.signal);
+        return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, answer)))];
+      }
+      const asked = { ...lookups, store: storeFor(parts, question.digestFunction) };
+      const missing = await missingIndexes(asked, question, call.signal);
+      return [await question.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
+    } finally {
+      messages.release();
+    }
+  };
+  const tellResult: Serve = async (_parts, call, messages) => {
+    const request = await messages.only('unary', readGetActionResult);
+    return [envelopeOf((await getActionResult(parts, request, call)).bytes)];
+  };
+  const storage = ContentAddressableStorage.method;
+  const unary: readonly (readonly [DescMethodUnary, Serve])[] = [
+    [ActionCache.method.getActionResult, tellResult],
+    [storage.findMissingBlobs, findMissing],
+    [
+      storage.batchUpdateBlobs,
+      laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(parts, request, call)),
+    ],
+    [
+      storage.batchReadBlobs,
+      laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(parts, lookups, request, call)),
+    ],
+  ];
+  return [
+    { name: `${ByteStream.typeName}/Read`, serve: read, needsHttp2: false, isUnary: false },
+    { name: `${ByteStream.typeName}/Write`, serve: write, needsHttp2: false, isUnary: false },
+    ...unary.map(([{ parent, name }, serve]) => ({
+      name: `${parent.typeName}/${name}`,
+      serve,
+      needsHttp2: false,
+      isUnary: true,
+    })),
+  ];
+}

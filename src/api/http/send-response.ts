@@ -1,0 +1,61 @@
+// Sends an answer as fast as the client takes it. The head leaves only when the first piece of the body has been read and
+// verified, so that damage found there is still a proper error.
+
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Exchange } from './exchange.js';
+import type { Answer, AnswerHeaders, BodyPieces } from './response.js';
+
+const noBytes = new Uint8Array(0);
+
+/** Returns early when the client goes away. */
+export async function sendAnswer(exchange: Exchange, { status, headers, body = noBytes }: Answer): Promise<void> {
+  if (body instanceof Uint8Array) {
+    exchange.answer(status, headers, body);
+    return;
+  }
+  try {
+    await sendPieces(exchange, status, headers, body);
+  } finally {
+    await body.close();
+  }
+}
+
+async function sendPieces(
+  exchange: Exchange,
+  status: number,
+  headers: AnswerHeaders,
+  pieces: BodyPieces,
+): Promise<void> {
+  const { response } = exchange;
+  let piece = exchange.method === 'HEAD' ? undefined : await pieces.next();
+  if (exchange.aborted) return;
+  response.writeHead(status, headers);
+  while (piece !== undefined) {
+    exchange.bytesOut += piece.length;
+    if (!response.write(piece)) await drained(exchange);
+    if (exchange.aborted) return;
+    piece = await pieces.next();
+    if (exchange.aborted) return;
+  }
+  response.end();
+}
+
+/** Resolves when the client has taken what was written, or is gone. `timeout` when it takes nothing for too long. */
+function drained(exchange: Exchange): Promise<void> {
+  const { response, signal, clock } = exchange;
+  return new Promise((resolve, reject) => {
+    const settle = (how: () => void) => () => {
+      cancelTimeout();
+      response.off('drain', goOn);
+      signal.removeEventListener('abort', goOn);
+      how();
+    };
+    const goOn = settle(resolve);
+    const giveUp = settle(() => reject(new CairnError('timeout', 'the download stalled')));
+    const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, giveUp);
+    response.once('drain', goOn);
+    signal.addEventListener('abort', goOn);
+    if (signal.aborted) goOn();
+  });
+}

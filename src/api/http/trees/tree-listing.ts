@@ -1,0 +1,56 @@
+// The entries of one directory of a tree, as plain HTTP lists them.
+
+import { dateAt } from '../../../base/clock.js';
+import { formatHash } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import { listDirectoryItems } from '../../../format/tree/list-directory.js';
+import type { TreeItem } from '../../../format/tree/tree-item.js';
+import type { TreeReader } from '../../../format/tree/tree-reader.js';
+
+export interface TreeListing {
+  readonly entries: readonly ListedEntry[];
+  /** There are more entries than fit into one answer. */
+  readonly goesOn: boolean;
+}
+
+interface ListedEntry {
+  readonly name: string;
+  readonly kind: TreeItem['kind'];
+  readonly digest?: string;
+  readonly size?: number;
+  readonly executable?: true;
+  readonly readonly?: true;
+  /** RFC 3339, with milliseconds. */
+  readonly modifiedAt?: string;
+  readonly target?: string;
+}
+
+/** The entries in order of their names' bytes, where a directory counts as `name/`. Directories among them are not read. */
+export async function listDirectory(reader: TreeReader, directory: string): Promise<TreeListing> {
+  const entries: ListedEntry[] = [];
+  let freeBytes = limits.answerBytesMax;
+  for await (const item of listDirectoryItems(reader, directory)) {
+    const entry = toEntry(item, directory);
+    freeBytes -= Buffer.byteLength(JSON.stringify(entry)) + 1;
+    if (entries.length === limits.treeListingCountMax || freeBytes < 0) return { entries, goesOn: true };
+    entries.push(entry);
+  }
+  return { entries, goesOn: false };
+}
+
+function toEntry(item: TreeItem, directory: string): ListedEntry {
+  const name = directory === '' ? item.path : item.path.slice(directory.length + 1);
+  const { kind } = item;
+  if (item.kind === 'symlink') return { name, kind, target: item.target };
+  if (item.kind === 'directory') return { name, kind };
+  const { digest, executable, readonly, modifiedAt } = item;
+  return {
+    name,
+    kind,
+    digest: formatHash(digest.hash),
+    size: digest.size,
+    ...(executable && { executable }),
+    ...(readonly && { readonly }),
+    ...(modifiedAt !== undefined && { modifiedAt: dateAt(modifiedAt).toISOString() }),
+  };
+}

@@ -1,0 +1,90 @@
+// Cross-origin sharing for every face: which pages of other sites may call this server from a browser, and which
+// answer headers they may read. No page may, unless configured.
+
+import { cors as connectCors } from '@connectrpc/connect';
+import { errorCodeHeader } from '../../base/errors.js';
+import type { NodeRequest } from '../common/request-listener.js';
+
+/** Adds the headers that a browser needs. True when the request was a pre-flight, which has then been answered. */
+export type Cors = (request: Pick<NodeRequest, 'headers' | 'method'>, response: CorsAnswer) => boolean;
+
+/** The part of a response that is used here. */
+export interface CorsAnswer {
+  setHeader(name: string, value: string): unknown;
+  writeHead(status: number): unknown;
+  end(): unknown;
+}
+
+const allowedMethods = [
+  ...new Set([...connectCors.allowedMethods, 'GET', 'HEAD', 'PUT', 'POST', 'PATCH', 'DELETE']),
+].join(', ');
+
+const allowedHeaders = [
+  ...connectCors.allowedHeaders,
+  'Authorization',
+  'X-Cairn-Transport-Token',
+  'Cairn-Copies',
+  'Range',
+  'If-Range',
+  'If-Match',
+  'If-None-Match',
+  'If-Modified-Since',
+  'If-Unmodified-Since',
+  'Content-Encoding',
+  'Tus-Resumable',
+  'Upload-Length',
+  'Upload-Metadata',
+  'Upload-Offset',
+  'X-HTTP-Method-Override',
+  'X-Requested-With',
+  'X-Request-Id',
+].join(', ');
+
+const exposedHeaders = [
+  ...connectCors.exposedHeaders,
+  errorCodeHeader,
+  'Cairn-Kept-Until',
+  'Cairn-Copies',
+  'ETag',
+  'Content-Range',
+  'Accept-Ranges',
+  'Content-Length',
+  'Location',
+  'Content-Disposition',
+  'Last-Modified',
+  'Tus-Extension',
+  'Tus-Resumable',
+  'Tus-Version',
+  'Upload-Expires',
+  'Upload-Length',
+  'Upload-Metadata',
+  'Upload-Offset',
+  'X-File-Id',
+].join(', ');
+
+/** How long a browser may remember a pre-flight. Some browsers accept no more than this. */
+const preflightSeconds = 7200;
+
+/** Allows these origins, as browsers write them (`https://example.com`), or all with `*`. */
+export function createCors(origins: readonly string[]): Cors {
+  if (origins.length === 0) return () => false;
+  const everyone = origins.includes('*');
+
+  return (request, response) => {
+    const { origin } = request.headers;
+    // Answers are cached: one for a request without an origin must not be given to a page, nor the other way round.
+    if (!everyone) response.setHeader('vary', 'Origin');
+    if (!everyone && (origin === undefined || !origins.includes(origin))) return false;
+    response.setHeader('access-control-allow-origin', everyone ? '*' : (origin as string));
+    if (request.method === 'OPTIONS' && request.headers['access-control-request-method'] !== undefined) {
+      response.setHeader('access-control-allow-methods', allowedMethods);
+      response.setHeader('access-control-allow-headers', allowedHeaders);
+      response.setHeader('access-control-max-age', String(preflightSeconds));
+      response.writeHead(204);
+      response.end();
+      return true;
+    }
+    response.setHeader('access-control-expose-headers', exposedHeaders);
+    return false;
+  };
+}

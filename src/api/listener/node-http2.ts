@@ -1,0 +1,179 @@
+// Node's HTTP/2 in the place of ours: a way out if ours fails somewhere, and what tests hold it against. Windows stay as wide as
+// they begin, since Node cannot set those of single streams. And since it ends a session on which a thousand streams were reset,
+// with all other calls there, a client is asked to open another one before that.
+
+import { constants, createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
+import type { Socket } from 'node:net';
+import { limits } from '../../base/limits.js';
+import type { HeaderBlock } from '../../lib/http2/header-block.js';
+import { type ErrorCode, errorCodes } from '../../lib/http2/protocol.js';
+import type { RequestHeaders } from '../../lib/http2/request-headers.js';
+import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
+import type { Http2End, Http2EndParts } from './http2-server.js';
+
+/** Options that Node 20 ignores. High, since Node also counts resets that come too late for an event. */
+const resetsAllowed = {
+  streamResetBurst: limits.streamResetsUntoldCountMax,
+  streamResetRate: limits.streamResetsUntoldCountMax,
+};
+
+export function nodeHttp2(parts: Http2EndParts): Http2End {
+  const { clock, settingsMilliseconds, openStreams, onStream, onException } = parts;
+  const sockets = new WeakMap<ServerHttp2Session, Socket>();
+  const sessions = new Set<ServerHttp2Session>();
+  const resets = new WeakMap<ServerHttp2Session, number>();
+  const streamCounts = new WeakMap<ServerHttp2Session, number>();
+  let isDraining = false;
+  const server = createServer({
+    ...resetsAllowed,
+    maxSessionMemory: limits.sessionMemoryMebibytesMax,
+    settings: {
+      initialWindowSize: limits.streamWindowBytes,
+      maxConcurrentStreams: limits.streamsPerSessionCountMax,
+    },
+  });
+  let connecting: Socket | undefined;
+  server.on('session', (session) => {
+    sockets.set(session, connecting!);
+    sessions.add(session);
+    session.setLocalWindowSize(limits.sessionWindowBytes);
+    // Its settings are all that a peer must send (RFC 9113 section 3.4), so the time limit ends with them.
+    const cancelTimeout = clock.after(settingsMilliseconds, () => session.destroy());
+    session.once('remoteSettings', cancelTimeout);
+    session.on('close', () => {
+      cancelTimeout();
+      sessions.delete(session);
+    });
+    if (isDraining) session.close();
+  });
+  server.on('stream', (stream, headers) => {
+    // A `close` follows.
+    stream.on('error', () => {});
+    const session = stream.session as ServerHttp2Session | undefined;
+    const socket = session && sockets.get(session);
+    if (session === undefined || socket === undefined) return;
+    const ownCount = streamCounts.get(session) ?? 0;
+    if (!openStreams.open(ownCount)) {
+      stream.close(constants.NGHTTP2_REFUSED_STREAM);
+      return;
+    }
+    streamCounts.set(session, ownCount + 1);
+    stream.on('close', () => {
+      openStreams.close();
+      streamCounts.set(session, streamCounts.get(session)! - 1);
+      const count = (resets.get(session) ?? 0) + (wasCutOff(stream) ? 1 : 0);
+      resets.set(session, count);
+      if (count === limits.streamResetsCountMax && !session.closed) session.close();
+    });
+    onStream(new NodeStream(stream, headers, socket, onException));
+  });
+  return {
+    serve(socket) {
+      connecting = socket;
+      server.emit('connection', socket);
+    },
+    drain() {
+      isDraining = true;
+      for (const session of sessions) session.close();
+    },
+  };
+}
+
+/** Whether the stream was reset or aborted. Node ends the body of such a stream as if it were complete. */
+function wasCutOff({ rstCode, aborted }: ServerHttp2Stream): boolean {
+  return aborted || (rstCode ?? constants.NGHTTP2_NO_ERROR) !== constants.NGHTTP2_NO_ERROR;
+}
+
+class NodeStream implements ServerStream {
+  isAnswered = false;
+  readonly #stream: ServerHttp2Stream;
+  readonly #onException: (error: unknown) => void;
+  /** Bytes that were handed out and not taken. */
+  #heldBytes = 0;
+
+  constructor(
+    stream: ServerHttp2Stream,
+    readonly headers: RequestHeaders,
+    readonly socket: Socket,
+    onException: (error: unknown) => void,
+  ) {
+    this.#onException = onException;
+    this.#stream = stream;
+  }
+
+  get isClosed(): boolean {
+    return this.#stream.closed || this.#stream.destroyed;
+  }
+
+  listen({ data, end, closed }: StreamListener): void {
+    let hasClosed = false;
+    const close = () => {
+      if (!hasClosed) this.#contained(closed);
+      hasClosed = true;
+    };
+    this.#stream.on('data', (piece: Buffer) => {
+      this.#heldBytes += piece.length;
+      this.#contained(() => data(piece));
+      if (this.#heldBytes > 0) this.#stream.pause();
+    });
+    this.#stream.on('end', () => {
+      if (!wasCutOff(this.#stream)) this.#contained(end);
+    });
+    // `aborted` tells at once that the caller has gone; `close` comes in any case.
+    this.#stream.on('aborted', close).on('close', close);
+  }
+
+  #contained(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#onException(error);
+      this.reset(errorCodes.internalError);
+    }
+  }
+
+  taken(bytes: number): void {
+    this.#heldBytes -= bytes;
+    if (this.#heldBytes === 0 && this.#stream.isPaused()) this.#stream.resume();
+  }
+
+  respond({ fields }: HeaderBlock, isEnd = false): void {
+    if (this.isClosed) return;
+    if (fields[':status'] === 100) {
+      this.#stream.additionalHeaders({ ':status': 100 });
+      return;
+    }
+    this.isAnswered = isEnd;
+    this.#stream.respond(mutable(fields), { endStream: isEnd, waitForTrailers: !isEnd });
+  }
+
+  write(bytes: Uint8Array, sent?: () => void): void {
+    this.#stream.write(bytes, () => sent?.());
+  }
+
+  end(trailers: HeaderBlock | undefined, sent?: () => void): void {
+    // Both come, in either order.
+    let left = 2;
+    const step = () => {
+      if (--left === 0) sent?.();
+    };
+    this.#stream.once('wantTrailers', () => {
+      this.isAnswered = true;
+      this.#contained(() => this.#stream.sendTrailers(mutable(trailers?.fields ?? {})));
+      step();
+    });
+    this.#stream.once('finish', step).end();
+  }
+
+  reset(code: ErrorCode): void {
+    if (code === errorCodes.noError) this.#stream.close();
+    else this.#stream.close(code);
+  }
+}
+
+/** Node's types want arrays that it may change. */
+function mutable(fields: HeaderBlock['fields']): Record<string, string | number | string[]> {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [name, typeof value === 'object' ? [...value] : value]),
+  );
+}

@@ -1,0 +1,280 @@
+// One port for every face, plain or behind TLS. Unless TLS has agreed on a protocol, a connection's first bytes are collected
+// until they tell the protocol, and put back. Then the socket is handed to an inner server that never listens itself:
+//   `PRI ` (the client preface, RFC 9113 section 3.4)  → HTTP/2
+//   `LMOF` (the magic of docs/LMOF.md)                 → LMOF, where it is spoken
+//   anything else                                      → HTTP/1.1
+// This file owns a socket until it hands it over, and keeps track of all sockets until they close.
+
+import { createServer as createHttp1Server, type Server as Http1Server } from 'node:http';
+import type { Socket } from 'node:net';
+
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+import { OpenStreams } from '../../lib/http2/open-streams.js';
+import { requestOf } from '../common/http2-request.js';
+import { PlainGets } from '../common/plain-gets.js';
+import type { RequestListener, RequestListeners } from '../common/request-listener.js';
+import { lmofMagic } from '../lmof/header.js';
+import { createListener, type Listener } from './acceptor.js';
+import { failResponse, failStream, logException } from './contain-errors.js';
+import { ownHttp2 } from './http2-server.js';
+import { PatientResponse } from './lingering-response.js';
+import { nodeHttp2 } from './node-http2.js';
+import type { TlsEnd } from './tls-server.js';
+
+/** A connection that is not HTTP. */
+interface OtherConnection {
+  /** Resolves when it is over. */
+  run(): Promise<void>;
+  /** Answers the requests that were read, and ends the connection. */
+  drain(): void;
+}
+
+export type Http2Kind = 'own' | 'node';
+
+export interface PortParts {
+  /** Answers every request of both HTTP versions, also those that wait for `100 Continue` before they send a body. */
+  readonly handler: RequestListeners['handler'];
+  /** Asked first about every stream of HTTP/2. */
+  readonly streams?: RequestListeners['streams'] | undefined;
+  readonly gets?: RequestListeners['gets'];
+  /** Takes connections that begin like LMOF; undefined where it is not spoken. */
+  readonly lmof?: ((socket: Socket) => OtherConnection) | undefined;
+  /** Undefined on a port without TLS. */
+  readonly tls?: TlsEnd | undefined;
+  readonly clock: Clock;
+  /** Gets the exceptions that escape the handlers. */
+  readonly logger: Logger;
+  /** Grants the memory for wide windows of HTTP/2. */
+  readonly budget: ByteBudget;
+  /** Who speaks HTTP/2: `own` (the default), or Node. */
+  readonly http2?: Http2Kind | undefined;
+  /** Time for the first bytes; by default the limit. */
+  readonly firstBytesMilliseconds?: number | undefined;
+  /** Time for a request's headers; by default the limit. */
+  readonly headersMilliseconds?: number | undefined;
+}
+
+export interface Port extends Pick<Listener, 'listen'> {
+  /** Takes a connection that another listener has accepted. */
+  accept(socket: Socket): void;
+  /** Takes a connection that came in elsewhere, and was decrypted there. */
+  adopt(socket: Socket): void;
+  connections(): number;
+  /** Accepts nothing more, tells HTTP/2 peers to go away, and closes what is idle. Calls in flight go on. */
+  drain(): void;
+  /** Resolves when the last connection is gone, and no work is left for any; call `drain` first. */
+  closed(): Promise<void>;
+  /** Destroys all connections that are left, also in the middle of an answer. */
+  destroy(): void;
+}
+
+type Protocol = 'http1' | 'http2' | 'lmof';
+
+/** All have the same length. */
+const prefaces = [
+  { bytes: Buffer.from('PRI '), protocol: 'http2' },
+  { bytes: lmofMagic, protocol: 'lmof' },
+] as const;
+
+/** The protocol that the first bytes belong to; undefined when they are too few to tell. */
+function protocolOf(first: Buffer): Protocol | undefined {
+  const preface = prefaces.find(({ bytes }) => first.subarray(0, bytes.length).equals(bytes.subarray(0, first.length)));
+  if (preface === undefined) return 'http1';
+  return first.length >= preface.bytes.length ? preface.protocol : undefined;
+}
+
+/** Collects first bytes, however they are cut, until the protocol is known. Destroys a socket that does not tell in time. */
+function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (protocol: Protocol) => void): void {
+  let first = Buffer.alloc(0);
+  const cancelTimeout = clock.after(milliseconds, () => socket.destroy());
+
+  const onReadable = () => {
+    for (let piece = socket.read(); piece !== null; piece = socket.read()) first = Buffer.concat([first, piece]);
+    const protocol = protocolOf(first);
+    if (protocol !== undefined) {
+      socket.off('readable', onReadable);
+      socket.unshift(first);
+      // One tick later the stream has noticed that its `readable` listener is gone. Until then it would not pause when it is
+      // told to, and a body that nobody reads would come in all the same.
+      process.nextTick(() => {
+        release();
+        if (!socket.destroyed) found(protocol);
+      });
+    } else if (first.length >= limits.firstBytesMax) {
+      socket.destroy();
+    }
+  };
+  const onEnd = () => socket.destroy();
+  // The connection broke before it said anything: there is nobody to tell.
+  const onError = () => {};
+  const release = () => {
+    cancelTimeout();
+    socket.off('readable', onReadable).off('end', onEnd).off('error', onError).off('close', release);
+  };
+  socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
+}
+
+function createInnerHttp1(parts: PortParts, handler: RequestListener): Http1Server {
+  const server = createHttp1Server(
+    {
+      ServerResponse: PatientResponse,
+      // An upload takes as long as it takes; a stalled one is ended where its body is read.
+      requestTimeout: 0,
+      headersTimeout: parts.headersMilliseconds ?? limits.headersMillisecondsMax,
+      connectionsCheckingInterval: Math.min(parts.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
+      keepAliveTimeout: limits.idleConnectionMillisecondsMax,
+    },
+    handler,
+  );
+  server.on('checkContinue', handler);
+  // A server that never listens enforces no timeouts and closes no idle connections, unless this event says that it listens.
+  server.emit('listening');
+  return server;
+}
+
+export function createPort(parts: PortParts): Port {
+  const { logger } = parts;
+  const handler: RequestListener = (request, response) => {
+    try {
+      parts.handler(request, response);
+    } catch (error) {
+      failResponse(logger, response, error);
+    }
+  };
+  const onException = (error: unknown) => logException(logger, error);
+  const http1 = createInnerHttp1(parts, handler);
+  const milliseconds = parts.firstBytesMilliseconds ?? limits.firstBytesMillisecondsMax;
+  const http2 = (parts.http2 === 'node' ? nodeHttp2 : ownHttp2)({
+    clock: parts.clock,
+    budget: parts.budget,
+    settingsMilliseconds: milliseconds,
+    openStreams: new OpenStreams(),
+    onException,
+    onStream(stream) {
+      try {
+        if (parts.streams?.(stream)) return;
+        const { request, response } = requestOf(stream);
+        handler(request, response);
+      } catch (error) {
+        failStream(logger, stream, error);
+      }
+    },
+  });
+  const gets = parts.gets && new PlainGets(parts.gets, (socket) => http1.emit('connection', socket), onException);
+  const sockets = new Set<Socket>();
+  /** Sockets whose protocol is not known yet. */
+  const strangers = new Set<Socket>();
+  /** Each with a promise that resolves when it is over. */
+  const lmofConnections = new Map<OtherConnection, Promise<void>>();
+  let draining = false;
+  let onClosed = () => {};
+  const whenClosed = new Promise<void>((resolve) => {
+    onClosed = resolve;
+  });
+  const checkClosed = () => {
+    if (draining && !listener.isListening && sockets.size === 0) onClosed();
+  };
+
+  const serveLmof = (connection: OtherConnection) => {
+    lmofConnections.set(
+      connection,
+      connection.run().finally(() => lmofConnections.delete(connection)),
+    );
+    if (draining) connection.drain();
+  };
+
+  const serve = (socket: Socket, protocol: Protocol) => {
+    if (protocol === 'lmof' && parts.lmof !== undefined) {
+      serveLmof(parts.lmof(socket));
+      return;
+    }
+    // Node's HTTP/1.1 server handles half-open connections by itself; an HTTP/2 session would not notice that its peer has ended.
+    if (protocol === 'http2') {
+      socket.allowHalfOpen = false;
+      http2.serve(socket);
+    } else if (gets !== undefined) gets.serve(socket);
+    else http1.emit('connection', socket);
+  };
+
+  const keep = (socket: Socket) => {
+    sockets.add(socket);
+    strangers.add(socket);
+    socket.on('close', () => {
+      sockets.delete(socket);
+      strangers.delete(socket);
+      checkClosed();
+    });
+  };
+  const serveRecognized = (socket: Socket) => {
+    recognize(socket, parts.clock, milliseconds, (protocol) => {
+      strangers.delete(socket);
+      serve(socket, protocol);
+    });
+  };
+  const accept = (socket: Socket) => {
+    // A listener that does not belong to this port may still hand over connections.
+    if (draining) {
+      socket.destroy();
+      return;
+    }
+    keep(socket);
+    if (parts.tls === undefined) {
+      serveRecognized(socket);
+      return;
+    }
+    /** `spoken` is the decrypted end of the accepted socket. */
+    const found = (spoken: Socket, protocol: Protocol) => {
+      strangers.delete(socket);
+      serve(spoken, protocol);
+    };
+    parts.tls.decrypt(socket, (decrypted) => {
+      const agreed = decrypted.alpnProtocol;
+      if (agreed === 'h2' || agreed === 'http/1.1') {
+        found(decrypted, agreed === 'h2' ? 'http2' : 'http1');
+        return;
+      }
+      recognize(decrypted, parts.clock, milliseconds, (protocol) => {
+        // Node's HTTP/2 server recognizes HTTP/2 by this property alone.
+        if (protocol === 'http2') decrypted.alpnProtocol = 'h2';
+        found(decrypted, protocol);
+      });
+    });
+  };
+  const listener = createListener(accept);
+
+  return {
+    listen: (at) => listener.listen(at),
+    accept,
+    adopt(socket) {
+      keep(socket);
+      serveRecognized(socket);
+    },
+    connections: () => sockets.size,
+    drain() {
+      if (draining) {
+        // Some connections may have become idle since the first call.
+        http1.closeIdleConnections();
+        return;
+      }
+      draining = true;
+      if (listener.isListening) void listener.close().then(checkClosed);
+      checkClosed();
+      // The callback takes the error that this server never listened.
+      http1.close(() => {});
+      gets?.drain();
+      http2.drain();
+      for (const connection of lmofConnections.keys()) connection.drain();
+      for (const socket of strangers) socket.destroy();
+    },
+    async closed() {
+      await whenClosed;
+      await Promise.all(lmofConnections.values());
+    },
+    destroy() {
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+}

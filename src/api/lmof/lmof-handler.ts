@@ -1,0 +1,42 @@
+// LMOF as a face of the server: makes a socket an LMOF connection, and reports each of its calls to the log and the metrics.
+
+import type { Socket } from 'node:net';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Logger } from '../../base/logger.js';
+import type { AnonymousRequests } from '../auth/anonymous-requests.js';
+import { connectionOf } from '../auth/connection.js';
+import type { CallObserver } from '../common/call-log.js';
+import { isServerFault } from '../common/error-map.js';
+import { LmofConnection } from './lmof-connection.js';
+import { type LmofSessionParts, lmofSession } from './lmof-session.js';
+
+export interface LmofFaceParts extends LmofSessionParts {
+  /** Bytes that all requests may hold. */
+  readonly budget: ByteBudget;
+  readonly anonymous: AnonymousRequests;
+  readonly logger: Logger;
+  nextCallId(): string;
+  readonly onCall: CallObserver;
+}
+
+/** Takes sockets whose first bytes say LMOF. The caller runs the connection. */
+export function lmofFace(parts: LmofFaceParts): (socket: Socket) => LmofConnection {
+  const { clock, budget, logger, nextCallId, onCall } = parts;
+  return (socket) => {
+    const connection = connectionOf(socket);
+    const session = lmofSession(parts, connection, socket);
+    return new LmofConnection(socket, {
+      clock,
+      budget,
+      session,
+      enterAnonymous: (evict) => parts.anonymous.enter(connection.address, evict),
+      onCall({ fault, method, code, ...call }) {
+        const id = nextCallId();
+        if (code !== 'ok' && isServerFault(code)) {
+          logger.error({ err: fault, code, method: `LMOF ${method}`, call: id }, 'call failed');
+        }
+        onCall({ ...call, id, peer: connection.peer, account: session.account, protocol: 'lmof', method, code });
+      },
+    });
+  };
+}

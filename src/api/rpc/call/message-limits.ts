@@ -1,0 +1,141 @@
+// What one request message of each method may cost, and the checks for it. The general handler and the fast path both use them.
+//
+// A message is limited by its length after decompression and by the number of its fields. While it is received, decompressed and decoded,
+// its memory is charged to the budget that all calls share. The limits of public methods are so low that their messages are never charged.
+
+import { createGunzip } from 'node:zlib';
+import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
+import { Code, ConnectError } from '@connectrpc/connect';
+import { concatBytes } from '../../../base/bytes.js';
+import { limits } from '../../../base/limits.js';
+import {
+  ActionCache,
+  ContentAddressableStorage as RemoteStorage,
+} from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
+import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
+import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
+import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
+import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
+import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
+import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
+import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { isPublicMethod } from '../../auth/method-permissions.js';
+import { asConnectError } from '../../common/error-map.js';
+import type { HeldBytes } from '../../flow/held-bytes.js';
+import { countBinaryFields, countJsonFields } from '../../flow/message-cost.js';
+
+export interface MessageLimits {
+  readonly bytesMax: number;
+  readonly fieldsCountMax: number;
+  /** The status for a message that exceeds them, if it is not `resource_exhausted`. */
+  readonly code?: Code;
+}
+
+const lists = limits.listMessage;
+const data = { bytesMax: limits.requestMessageBytesMax, fieldsCountMax: limits.requestMessageFieldsCountMax };
+/** Clients of the Remote Execution API retry after `resource_exhausted`, which means a full disk there. */
+const final = (given: MessageLimits) => ({ ...given, code: Code.InvalidArgument });
+
+const [blobs, agent, remote] = [BlobService.method, AgentService.method, RemoteStorage.method];
+
+const ofMethods: ReadonlyMap<string, MessageLimits> = new Map([
+  ...each(lists, ContentAddressableStorage.method.negotiateBlobs, RetentionService.method.extendLease),
+  ...each(lists, blobs.findMissing, blobs.batchRead, blobs.stat, blobs.delete, blobs.checkDelete),
+  ...each(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
+  ...each(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
+  ...each(final(lists), remote.findMissingBlobs, remote.batchReadBlobs, remote.spliceBlob),
+  ...each(data, Transport.method.upload, blobs.batchWrite, agent.mergeNotes, RetentionService.method.writeNotes),
+  ...each(data, StorageService.method.write, StorageService.method.streamWrite),
+  ...each(data, StreamService.method.publish, StreamService.method.appendRecords),
+  ...each(final(data), ByteStream.method.write, remote.batchUpdateBlobs, ActionCache.method.updateActionResult),
+]);
+
+function each(given: MessageLimits, ...methods: DescMethod[]) {
+  return methods.map(({ parent, name }) => [`${parent.typeName}/${name}`, given] as const);
+}
+
+/** `method` is `package.Service/Method`. */
+export function messageLimitsOf(method: string): MessageLimits {
+  return ofMethods.get(method) ?? (isPublicMethod(method) ? limits.publicMessage : limits.ordinaryMessage);
+}
+
+/** The error for a message that is too long. `bytes` is absent when the rest of the message was not read. */
+export function messageTooLong(
+  { bytesMax, code = Code.ResourceExhausted }: MessageLimits,
+  bytes?: number,
+): ConnectError {
+  const length = bytes === undefined ? 'more' : bytes;
+  return new ConnectError(`a message of this method has at most ${bytesMax} bytes; this one has ${length}`, code);
+}
+
+/** The cost of the current message of one call. All methods fail with a ConnectError. */
+export class MessageCost {
+  readonly limits: MessageLimits;
+  readonly #held: Pick<HeldBytes, 'take' | 'give'>;
+  #bytes = 0;
+  #chargedBytes = 0;
+
+  constructor(ofMethod: MessageLimits, held: Pick<HeldBytes, 'take' | 'give'>) {
+    this.limits = ofMethod;
+    this.#held = held;
+  }
+
+  /** Counts memory of the message. Up to `laneHeldBytesMax` every call may hold without a charge to the budget. */
+  add(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes <= limits.laneHeldBytesMax) return;
+    try {
+      this.#held.take(this.#bytes - this.#chargedBytes);
+    } catch (error) {
+      throw asConnectError(error);
+    }
+    this.#chargedBytes = this.#bytes;
+  }
+
+  /** Ends the message: its memory is free again. */
+  release(): void {
+    if (this.#chargedBytes > 0) this.#held.give(this.#chargedBytes);
+    this.#bytes = 0;
+    this.#chargedBytes = 0;
+  }
+
+  /** Decompresses a message, and stops as soon as it is too long or the budget is used up. */
+  async gunzip(compressed: Uint8Array): Promise<Uint8Array> {
+    if (compressed.length === 0) return compressed;
+    const pieces: Uint8Array[] = [];
+    let bytes = 0;
+    try {
+      for await (const piece of createGunzip().end(compressed) as AsyncIterable<Buffer>) {
+        bytes += piece.length;
+        if (bytes > this.limits.bytesMax) throw messageTooLong(this.limits);
+        this.add(piece.length);
+        pieces.push(piece);
+      }
+    } catch (error) {
+      throw error instanceof ConnectError ? error : new ConnectError('the message is no gzip', Code.InvalidArgument);
+    }
+    return concatBytes(pieces);
+  }
+
+  /** Call it before a message is decoded. Without a schema the message is JSON. */
+  addFields(message: Uint8Array, schema: DescMessage | undefined): void {
+    const { fieldsCountMax, code = Code.ResourceExhausted } = this.limits;
+    let count: number;
+    try {
+      count = schema ? countBinaryFields(schema, message, fieldsCountMax) : countJsonFields(message, fieldsCountMax);
+    } catch (error) {
+      throw malformedMessage(error);
+    }
+    if (count > fieldsCountMax) {
+      throw new ConnectError(`a message of this method has at most ${fieldsCountMax} fields; this one has more`, code);
+    }
+    this.add(count * limits.decodedFieldBytes);
+  }
+}
+
+/** The same error as Connect's for a message that cannot be decoded. */
+export function malformedMessage(cause: unknown): ConnectError {
+  return new ConnectError(`parse binary: ${cause instanceof Error ? cause.message : cause}`, Code.Internal);
+}

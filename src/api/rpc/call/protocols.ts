@@ -1,0 +1,107 @@
+// The three streaming protocols in what they differ: content types, names of headers, how a deadline is spelled, and how
+// an answer ends. gRPC ends with HTTP trailers and so needs HTTP/2; gRPC-Web with an envelope that holds trailers as
+// text; Connect with an envelope that holds JSON. Only binary messages run on the lane; everything else is for the general
+// handler, with which these tables share their encoders of errors.
+
+import type { ConnectError } from '@connectrpc/connect';
+import {
+  endStreamFlag,
+  endStreamToJson,
+  parseTimeout as parseConnectTimeout,
+} from '@connectrpc/connect/protocol-connect';
+import { parseTimeout as parseGrpcTimeout, setTrailerStatus } from '@connectrpc/connect/protocol-grpc';
+import { trailerFlag, trailerSerialize } from '@connectrpc/connect/protocol-grpc-web';
+import { envelopeOf } from '../../../base/envelope.js';
+import { withPlainMessage } from './grpc-message.js';
+import type { CallRecord } from './rpc-deps.js';
+
+/** How an answer ends: with a last envelope, or with trailers of HTTP. */
+export interface AnswerEnd {
+  readonly bytes?: Uint8Array;
+  readonly trailers?: Readonly<Record<string, string>>;
+}
+
+export interface LaneProtocol {
+  readonly name: CallRecord['protocol'];
+  /** Content type of answers, whatever spelling the request used. */
+  readonly contentType: string;
+  readonly needsHttp2: boolean;
+  readonly encodingHeader: string;
+  readonly acceptEncodingHeader: string;
+  readonly timeoutHeader: string;
+  readonly parseTimeout: typeof parseGrpcTimeout;
+  /** Marks the envelope with which a sender ends its messages. In requests it means nothing. */
+  readonly endFlag: number;
+  end(error: ConnectError | undefined): AnswerEnd;
+}
+
+const grpcOk: AnswerEnd = { trailers: { 'grpc-status': '0' } };
+const grpcWebOk: AnswerEnd = { bytes: envelopeOf(Buffer.from('grpc-status: 0\r\n'), trailerFlag) };
+const connectOk: AnswerEnd = { bytes: envelopeOf(Buffer.from('{}'), endStreamFlag) };
+
+const grpcHeaders = {
+  encodingHeader: 'grpc-encoding',
+  acceptEncodingHeader: 'grpc-accept-encoding',
+  timeoutHeader: 'grpc-timeout',
+  parseTimeout: parseGrpcTimeout,
+};
+
+const grpc: LaneProtocol = {
+  ...grpcHeaders,
+  name: 'grpc',
+  contentType: 'application/grpc+proto',
+  needsHttp2: true,
+  endFlag: 0,
+  end: (error) =>
+    error === undefined ? grpcOk : { trailers: Object.fromEntries(withPlainMessage(errorTrailers(error))) },
+};
+
+const grpcWeb: LaneProtocol = {
+  ...grpcHeaders,
+  name: 'grpc-web',
+  contentType: 'application/grpc-web+proto',
+  needsHttp2: false,
+  endFlag: trailerFlag,
+  end: (error) =>
+    error === undefined ? grpcWebOk : { bytes: envelopeOf(trailerSerialize(errorTrailers(error)), trailerFlag) },
+};
+
+const connect: LaneProtocol = {
+  name: 'connect',
+  contentType: 'application/connect+proto',
+  needsHttp2: false,
+  encodingHeader: 'connect-content-encoding',
+  acceptEncodingHeader: 'connect-accept-encoding',
+  timeoutHeader: 'connect-timeout-ms',
+  parseTimeout: parseConnectTimeout,
+  endFlag: endStreamFlag,
+  end: (error) => {
+    if (error === undefined) return connectOk;
+    const json = JSON.stringify(endStreamToJson(new Headers(), error, undefined));
+    return { bytes: envelopeOf(Buffer.from(json), endStreamFlag) };
+  },
+};
+
+function errorTrailers(error: ConnectError): Headers {
+  return setTrailerStatus(new Headers(), error);
+}
+
+const byContentType = new Map<string, LaneProtocol>([
+  ['application/grpc', grpc],
+  ['application/grpc+proto', grpc],
+  ['application/grpc-web', grpcWeb],
+  ['application/grpc-web+proto', grpcWeb],
+  ['application/connect+proto', connect],
+]);
+
+/** Undefined for what the lane leaves to the general handler. */
+export function laneProtocol(contentType: string | undefined): LaneProtocol | undefined {
+  return contentType === undefined ? undefined : byContentType.get(contentType);
+}
+
+/** The protocol of a content type, for any message format. Undefined for unary Connect, whose errors are those of HTTP. */
+export function streamingProtocol(contentType: string): LaneProtocol | undefined {
+  if (/^application\/grpc-web\b/i.test(contentType)) return grpcWeb;
+  if (/^application\/grpc\b/i.test(contentType)) return grpc;
+  return /^application\/connect\+/i.test(contentType) ? connect : undefined;
+}

@@ -1,0 +1,11 @@
+// Reads a part of a blob into existing memory.
+
+import type { BlobHandle } from '../../../base/blob-store.js';
+import type { ByteRange } from '../../../base/range.js';
+
+/** The target must be as long as the range, which must be valid for `BlobHandle.read`. */
+export async function readInto(target: Uint8Array, handle: BlobHandle, range: ByteRange): Promise<void> {
+  const bytes = await handle.read(range, target);
+  const isThere = bytes.buffer === target.buffer && bytes.byteOffset === target.byteOffset;
+  if (!isThere) target.set(bytes);
+}

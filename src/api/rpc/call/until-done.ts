@@ -1,0 +1,13 @@
+// What a call that works for long answers meanwhile.
+
+import { type Clock, sleep } from '../../../base/clock.js';
+import { limits } from '../../../base/limits.js';
+
+/** Yields false once a second while the work goes on, and then true. Fails as the work does. */
+export async function* untilDone(work: Promise<unknown>, clock: Pick<Clock, 'after'>): AsyncGenerator<boolean> {
+  const end = work.then(() => true);
+  for (let isDone = false; !isDone; ) {
+    isDone = await Promise.race([end, sleep(clock, limits.progressReportMilliseconds).then(() => false)]);
+    yield isDone;
+  }
+}

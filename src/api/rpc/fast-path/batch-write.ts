@@ -1,0 +1,72 @@
+// BlobService.BatchWrite on the lane: the blobs go to the store as they lie in the message, and the answer is written by
+// hand. Requests in an unusual encoding, and answers in which an item has failed, go through the generated code.
+
+import { create, toBinary } from '@bufbuild/protobuf';
+import { envelopeOf } from '../../../base/envelope.js';
+import { BatchWriteRequestSchema, BatchWriteResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
+import {
+  type BatchWritten,
+  batchWrite,
+  batchWritten,
+  checkedBlob,
+  refuseLargeBatch,
+  writeBatch,
+} from '../blobs/batch-write.js';
+import { toDigestMessage } from '../blobs/digest-message.js';
+import type { RpcParts } from '../call/rpc-deps.js';
+import { batchStepCount, type DecodedBatch, decodeBatchWrite, encodeBatchWritten } from './batch-write-wire.js';
+import type { LaneCall } from './call.js';
+import { messageReader, type RequestMessages } from './request-messages.js';
+
+type Parts = Pick<RpcParts, 'store' | 'keptUntil' | 'lookups'>;
+
+const readRequest = messageReader(BatchWriteRequestSchema);
+
+/** Returns the answer's bytes. */
+export async function laneBatchWrite(
+  parts: Parts,
+  call: LaneCall,
+  messages: RequestMessages,
+): Promise<readonly Uint8Array[]> {
+  const { lookups } = parts;
+  // A blob costs about as much as a look-up does.
+  const betweenSteps = () => lookups.take(batchStepCount);
+  const request = await messages.only(
+    'unary',
+    async (bytes, cost) => (await decodeBatchWrite(bytes, betweenSteps)) ?? readRequest(bytes, cost),
+  );
+  try {
+    if ('blobs' in request) return [await writeBlobs(parts, request, call, betweenSteps)];
+    return [encodeAnswer(await batchWrite(parts, request, call.batch))];
+  } finally {
+    messages.release();
+  }
+}
+
+async function writeBlobs(
+  { store, keptUntil }: Parts,
+  { blobs, part }: DecodedBatch,
+  call: LaneCall,
+  betweenSteps: () => Promise<void> | undefined,
+): Promise<Uint8Array> {
+  const until = BigInt(keptUntil?.() ?? 0);
+  refuseLargeBatch(
+    blobs.length,
+    blobs.reduce((sum, { bytes }) => sum + bytes.length, 0),
+  );
+  const { outcomes, copies } = await writeBatch(store, blobs.map(checkedBlob), { signal: call.signal, part });
+  if (outcomes.every((outcome) => typeof outcome === 'boolean')) {
+    return encodeBatchWritten(blobs, outcomes, encodeMessage({ items: [], keptUntilMs: until, copies }), betweenSteps);
+  }
+  const digests = blobs.map(({ digest }) => create(DigestSchema, toDigestMessage(digest)));
+  return encodeAnswer({ items: batchWritten(digests, outcomes, call.errors), keptUntilMs: until, copies });
+}
+
+function encodeAnswer(answer: BatchWritten): Uint8Array {
+  return envelopeOf(encodeMessage(answer));
+}
+
+function encodeMessage(answer: BatchWritten): Uint8Array {
+  return toBinary(BatchWriteResponseSchema, create(BatchWriteResponseSchema, answer));
+}

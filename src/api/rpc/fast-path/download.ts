@@ -1,0 +1,151 @@
+// Transport.Download on the lane. Each block of the blob is read and verified while the one before it is on its way. A message is
+// an envelope's head in front of a run of the block; only small blobs are copied. The handle is closed before the answer ends,
+// and at once when the call has to end, also while the caller takes no bytes.
+
+import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { Digest } from '../../../base/digest.js';
+import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
+import { limits } from '../../../base/limits.js';
+import type { ByteRange } from '../../../base/range.js';
+import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
+import { ReadAhead } from '../../flow/read-ahead.js';
+import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
+import type { MessageCost } from '../call/message-limits.js';
+import { readInto } from '../call/read-into.js';
+import type { RpcParts } from '../call/rpc-deps.js';
+import type { LaneCall } from './call.js';
+import { DigestList } from './digest-list.js';
+import { messageReader, type RequestMessages } from './request-messages.js';
+
+/** DownloadResponse.data: field 1, length-delimited. */
+const dataTag = 0x0a;
+/** Tag, and length in at most four bytes. */
+export const messageHeadBytesMax = envelopeHeadBytes + 5;
+/** DownloadRequest.metadata. */
+const metadataTag = 0x0a;
+
+const readRequest = messageReader(DownloadRequestSchema);
+
+/** Sends all but the last bytes of the answer, and returns those. */
+export async function laneDownload(
+  { store }: Pick<RpcParts, 'store'>,
+  call: LaneCall,
+  messages: RequestMessages,
+): Promise<readonly Uint8Array[]> {
+  const question = await messages.only('server-streaming', readQuestion);
+  if (!('hash' in question)) return answerWithPart(call, await openPart(store, partOf(question)));
+  return answerNow(store, call, question) ?? answerWithPart(call, await openPart(store, { digest: question }));
+}
+
+/** All of a small blob, if the store has it at hand. */
+function answerNow(
+  store: Pick<BlobStore, 'readNow'>,
+  call: LaneCall,
+  { hash, size }: Digest,
+): Uint8Array[] | undefined {
+  if (size === 0 || size > limits.laneCopiedBytesMax) return undefined;
+  const envelope = call.lendMemory();
+  const start = writeHead(envelope, size, dataTag);
+  // A blob of another size is not the one that was asked for.
+  return store.readNow?.(hash, envelope.subarray(start)) === size ? [envelope.subarray(0, start + size)] : undefined;
+}
+
+/** Sends a part of a blob but for its last bytes, and returns those. `tag` is that of the field which holds the data. */
+export async function answerWithPart(
+  call: LaneCall,
+  { handle, range }: OpenedPart,
+  tag = dataTag,
+): Promise<readonly Uint8Array[]> {
+  const bytes = range.end - range.start;
+  if (bytes === 0 || bytes > limits.firstReadBytes) return sendBlob(call, handle, range, tag);
+  // A small blob needs no reading ahead, and no waiting for the caller.
+  try {
+    const pieces =
+      bytes > limits.laneCopiedBytesMax
+        ? messagesOf(await handle.read(range), tag)
+        : await oneEnvelope(call, handle, range, tag);
+    call.throwIfAborted();
+    return pieces;
+  } finally {
+    await handle.close();
+  }
+}
+
+/** The head and the bytes in one piece of memory: copying them costs less than sending two pieces. */
+async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange, tag: number): Promise<Uint8Array[]> {
+  const envelope = call.lendMemory();
+  const bytes = range.end - range.start;
+  const start = writeHead(envelope, bytes, tag);
+  await readInto(envelope.subarray(start, start + bytes), handle, range);
+  return [envelope.subarray(0, start + bytes)];
+}
+
+/** Only decodes the question. Whether it is valid is checked later, when it is certain that no second one follows. */
+function readQuestion(message: Uint8Array, cost: MessageCost): Digest | DownloadRequest {
+  return wholeBlob(message) ?? readRequest(message, cost);
+}
+
+/**
+ * The digest in a question for a whole blob, which is the usual one; undefined for others. It is field 1 of field 1, and so
+ * reads like a list of one digest within another field 1.
+ */
+function wholeBlob(message: Uint8Array): Digest | undefined {
+  if (message[0] !== metadataTag || message[1] !== message.length - 2) return undefined;
+  const list = DigestList.parse(message.subarray(2));
+  return list?.count === 1 ? list.at(0) : undefined;
+}
+
+async function sendBlob(
+  call: LaneCall,
+  handle: BlobHandle,
+  range: ByteRange,
+  tag: number,
+): Promise<readonly Uint8Array[]> {
+  const blocks = new ReadAhead(handle, [range], call, { recycles: true, ...call.memory });
+  try {
+    let position = range.start;
+    for (let block = await blocks.next(); block !== undefined; block = await blocks.next()) {
+      call.throwIfAborted();
+      position += block.length;
+      if (position === range.end) {
+        call.whenSent = () => blocks.recycle();
+        return messagesOf(block, tag);
+      }
+      await call.send(messagesOf(block, tag));
+      call.throwIfAborted();
+    }
+    call.throwIfAborted();
+    return [];
+  } finally {
+    await blocks.settle();
+    await handle.close();
+  }
+}
+
+/** The bytes as messages with one field, the data. */
+export function messagesOf(block: Uint8Array, tag = dataTag): Uint8Array[] {
+  const pieces: Uint8Array[] = [];
+  for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
+    const data = block.subarray(start, start + limits.downloadMessageBytesMax);
+    pieces.push(messageHead(data.length, tag), data);
+  }
+  return pieces;
+}
+
+/** The envelope and the field's head of a message with so many bytes of data. */
+export function messageHead(dataBytes: number, tag = dataTag): Uint8Array {
+  const head = new Uint8Array(messageHeadBytesMax);
+  return head.subarray(0, writeHead(head, dataBytes, tag));
+}
+
+/** Writes both heads to the beginning of `target`; answers where the data begins. */
+function writeHead(target: Uint8Array, dataBytes: number, tag: number): number {
+  let at = envelopeHeadBytes;
+  target[at++] = tag;
+  for (let rest = dataBytes; ; rest >>>= 7) {
+    target[at++] = rest < 0x80 ? rest : (rest & 0x7f) | 0x80;
+    if (rest < 0x80) break;
+  }
+  writeEnvelopeHead(target, at - envelopeHeadBytes + dataBytes);
+  return at;
+}

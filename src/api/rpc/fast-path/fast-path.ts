@@ -1,0 +1,217 @@
+// The lane serves the most frequent calls without the general handler, which costs more than their bytes and look-ups do.
+// Download, Upload, BatchRead and BatchWrite have envelopes written by hand around the bytes of the store. NegotiateBlobs and
+// FindMissing are answered from the bytes of their questions. Reads and writes of the metadata are served here, too. The lane
+// takes a request only when it knows every part of it. The general handler serves all others, and a caller cannot tell which of
+// the two answered.
+
+import type { IncomingHttpHeaders } from 'node:http2';
+import { Code, ConnectError } from '@connectrpc/connect';
+import { type Compression, compressionNegotiate } from '@connectrpc/connect/protocol';
+import { compressionGzip } from '@connectrpc/connect-node';
+import { SpareBuffers } from '../../../base/async/buffer-pool.js';
+import { limits } from '../../../base/limits.js';
+import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
+import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
+import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
+import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
+import type { ServerStream } from '../../../lib/http2/server-stream.js';
+import type { KvStore } from '../../../meta/kv.js';
+import { needOfMethod } from '../../auth/method-permissions.js';
+import { isHost } from '../../common/authority.js';
+import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
+import { remoteMethods } from '../../gateway/remote-execution/fast-path-methods.js';
+import { logException } from '../../listener/contain-errors.js';
+import { boundedDeadline } from '../call/deadline.js';
+import { type LaneProtocol, laneProtocol } from '../call/protocols.js';
+import type { LaneParts } from '../call/rpc-deps.js';
+import { metaCalls } from '../services/meta-service.js';
+import { laneBatchRead } from './batch-read.js';
+import { laneBatchWrite } from './batch-write.js';
+import { LaneCall } from './call.js';
+import { laneDownload, messageHeadBytesMax } from './download.js';
+import type { LaneExchange } from './exchange.js';
+import { Http1Exchange } from './http1-exchange.js';
+import { Http2Exchange } from './http2-exchange.js';
+import { MessageMemory } from './message-memory.js';
+import type { LaneMethod } from './method.js';
+import { laneFindMissing, laneNegotiate } from './negotiate.js';
+import { laneReadSlice } from './read-slice.js';
+import { RequestMessages } from './request-messages.js';
+import { laneUnary } from './unary.js';
+import { laneUpload } from './upload.js';
+
+const blobMethods: readonly LaneMethod[] = [
+  { name: `${Transport.typeName}/Download`, serve: laneDownload, needsHttp2: false, isUnary: false },
+  {
+    name: `${ContentAddressableStorage.typeName}/NegotiateBlobs`,
+    serve: laneNegotiate,
+    needsHttp2: true,
+    isUnary: false,
+  },
+  { name: `${BlobService.typeName}/ReadSlice`, serve: laneReadSlice, needsHttp2: false, isUnary: false },
+  { name: `${BlobService.typeName}/FindMissing`, serve: laneFindMissing, needsHttp2: false, isUnary: true },
+  { name: `${BlobService.typeName}/BatchRead`, serve: laneBatchRead, needsHttp2: false, isUnary: true },
+  { name: `${Transport.typeName}/Upload`, serve: laneUpload, needsHttp2: false, isUnary: false },
+  { name: `${BlobService.typeName}/BatchWrite`, serve: laneBatchWrite, needsHttp2: false, isUnary: true },
+];
+
+function metaMethods(kv: KvStore): LaneMethod[] {
+  const calls = metaCalls(kv);
+  const { getKey, rangeKeys, commitTxn } = MetaService.method;
+  const serves = [
+    { name: getKey.name, serve: laneUnary(getKey, calls.getKey) },
+    { name: rangeKeys.name, serve: laneUnary(rangeKeys, (request) => calls.rangeKeys(request, false)) },
+    { name: commitTxn.name, serve: laneUnary(commitTxn, (request) => calls.commitTxn(request, false)) },
+  ];
+  return serves.map(({ name, serve }) => ({
+    name: `${MetaService.typeName}/${name}`,
+    serve,
+    needsHttp2: false,
+    isUnary: true,
+    isText: true,
+  }));
+}
+
+/** The protocol of a call; undefined when the lane does not serve it, or the caller would take a compressed answer of text. */
+function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): LaneProtocol | undefined {
+  // A caller that does not say which encodings it accepts is answered in the encoding of its request.
+  const taken = headers['grpc-accept-encoding'] || headers['grpc-encoding'];
+  if (isText && taken !== undefined && /\bgzip\b/.test(String(taken))) return undefined;
+  const protocol = laneProtocol(headers['content-type']);
+  return isUnary && protocol?.name === 'connect' ? undefined : protocol;
+}
+
+/** The general handler answers or refuses everything else, also a request without a host, or with an impossible one. */
+function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, host = headers.host): boolean {
+  return method === 'POST' && headers.expect === undefined && host !== undefined && isHost(host);
+}
+
+const acceptedCompression: Compression[] = [compressionGzip];
+
+export class Lane {
+  readonly #parts: LaneParts;
+  /** By path. */
+  readonly #methods: ReadonlyMap<string, LaneMethod>;
+  readonly #calls = new Map<LaneCall, LaneMethod>();
+  #isChecking = false;
+  readonly #memory = new MessageMemory();
+  readonly #spares = new SpareBuffers(messageHeadBytesMax + limits.laneCopiedBytesMax, limits.laneSparesCountMax);
+
+  constructor(parts: LaneParts) {
+    this.#parts = parts;
+    // Only the owner's thread has the metadata.
+    const methods = [
+      ...blobMethods,
+      ...(parts.kv === undefined ? [] : metaMethods(parts.kv)),
+      ...(parts.remoteExecution === undefined ? [] : remoteMethods(parts.remoteExecution, parts)),
+    ];
+    this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
+    // One listener for all calls: a signal with thousands of listeners is slow.
+    parts.shutdown.addEventListener('abort', () => {
+      for (const call of this.#calls.keys()) call.abort(parts.shutdown.reason);
+    });
+  }
+
+  /** A function that answers the stream of HTTP/2, with extra headers in the answer; undefined when the lane does not take it. */
+  matchStream(stream: ServerStream): ((extraHeaders: Readonly<Record<string, string>>) => void) | undefined {
+    const { headers } = stream;
+    const method = this.#methods.get(headers[':path'] ?? '');
+    const protocol = method && protocolOf(method, headers);
+    if (protocol === undefined || !isPlainPost(headers[':method'], headers, headers[':authority'])) return undefined;
+    return (extraHeaders) => this.#answer(method!, protocol, new Http2Exchange(stream, extraHeaders));
+  }
+
+  /** A function that answers the request of HTTP/1.1; undefined when the lane does not take it. */
+  matchRequest(request: NodeRequest, response: NodeResponse): (() => void) | undefined {
+    const method = this.#methods.get(request.url ?? '');
+    if (method === undefined || method.needsHttp2 || 'http2' in request || 'http2' in response) return undefined;
+    const protocol = protocolOf(method, request.headers);
+    if (protocol === undefined || protocol.needsHttp2 || !isPlainPost(request.method, request.headers))
+      return undefined;
+    return () => this.#answer(method, protocol, new Http1Exchange(request, response));
+  }
+
+  #answer(method: LaneMethod, protocol: LaneProtocol, exchange: LaneExchange): void {
+    let cancelDeadline: (() => void) | undefined;
+    const call: LaneCall = new LaneCall(this.#parts, this.#spares, exchange, protocol, method.name, () => {
+      this.#calls.delete(call);
+      cancelDeadline?.();
+    });
+    this.#calls.set(call, method);
+    if (!this.#isChecking) this.#checkProgressLater();
+    if (this.#parts.shutdown.aborted) call.abort(this.#parts.shutdown.reason);
+    const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
+    const timeout = protocol.parseTimeout(deadline, limits.callMillisecondsMax);
+    if (timeout.timeoutMs !== undefined && timeout.error === undefined)
+      cancelDeadline = this.#setDeadline(call, timeout.timeoutMs);
+    this.#run(call, exchange, protocol, timeout.error, method).catch((error) => {
+      logException(this.#parts.logger, error);
+      exchange.destroy();
+    });
+  }
+
+  /** One timer for all calls, while there are any: most calls take less time than a timer of their own would. */
+  #checkProgressLater(): void {
+    this.#isChecking = true;
+    this.#parts.clock.after(limits.stalledBodyMillisecondsMax, () => {
+      // The methods that need HTTP/2 are those that stream in both directions.
+      for (const [call, { needsHttp2 }] of this.#calls) call.checkProgress(needsHttp2);
+      this.#isChecking = false;
+      if (this.#calls.size > 0) this.#checkProgressLater();
+    });
+  }
+
+  #setDeadline(call: LaneCall, milliseconds: number): (() => void) | undefined {
+    const end = () => call.abort(new ConnectError('the operation timed out', Code.DeadlineExceeded));
+    if (milliseconds > 0) return this.#parts.clock.after(milliseconds, end);
+    end();
+    return undefined;
+  }
+
+  async #run(
+    call: LaneCall,
+    exchange: LaneExchange,
+    protocol: LaneProtocol,
+    timeoutError: ConnectError | undefined,
+    { name, serve, needsHttp2 }: LaneMethod,
+  ): Promise<void> {
+    let stopWatching: (() => void) | undefined;
+    try {
+      const caller = { authorization: exchange.headers.authorization, ...exchange.connection };
+      const headers = { get: (key: string) => header(exchange, key) };
+      const admitted = this.#parts.admit(name, headers, caller, exchange.session);
+      const principal = admitted instanceof Promise ? await admitted : admitted;
+      call.admitted(principal);
+      // Only a call that streams in both directions has no end of its own.
+      if (needsHttp2)
+        stopWatching = this.#parts.watchRevocation?.(principal, needOfMethod(name), () => exchange.destroy());
+      const isGzip = isCompressed(exchange, protocol);
+      if (timeoutError !== undefined) throw timeoutError;
+      call.succeed(
+        await serve(
+          this.#parts,
+          call,
+          new RequestMessages(call.envelopes, protocol, isGzip, { memory: this.#memory, cost: call.messageCost }),
+        ),
+      );
+    } catch (error) {
+      call.fail(error);
+    } finally {
+      stopWatching?.();
+    }
+  }
+}
+
+function header({ headers }: LaneExchange, name: string): string | null {
+  const value = headers[name];
+  return typeof value === 'string' ? value : null;
+}
+
+/** Whether the request names gzip as the encoding of its messages. `unimplemented` for other compressions. */
+function isCompressed(exchange: LaneExchange, protocol: LaneProtocol): boolean {
+  const encoding = header(exchange, protocol.encodingHeader);
+  if (encoding === null) return false;
+  const { request, error } = compressionNegotiate(acceptedCompression, encoding, null, protocol.acceptEncodingHeader);
+  if (error !== undefined) throw error;
+  return request !== null;
+}

@@ -1,0 +1,69 @@
+// A call over HTTP/1.1: gRPC-Web and Connect, which end inside the body and need no trailers.
+
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
+import { type Connection, connectionOf } from '../../auth/connection.js';
+import type { AnswerEnd } from '../call/protocols.js';
+import type { ExchangeListener, LaneExchange } from './exchange.js';
+
+export class Http1Exchange implements LaneExchange {
+  readonly session = undefined;
+  readonly connection: Connection;
+  readonly headers: IncomingHttpHeaders;
+  readonly #source: IncomingMessage;
+  readonly #sink: ServerResponse;
+
+  constructor(source: IncomingMessage, sink: ServerResponse) {
+    this.#source = source;
+    this.#sink = sink;
+    this.headers = source.headers;
+    this.connection = connectionOf(source.socket);
+    // A `close` follows each error, and is enough.
+    sink.on('error', () => {});
+    source.on('error', () => {});
+  }
+
+  get isGone(): boolean {
+    return this.#sink.destroyed;
+  }
+
+  listen({ data, end, closed }: ExchangeListener): void {
+    this.#source.on('data', data).on('end', end);
+    this.#sink.once('close', closed);
+  }
+
+  pause(): void {
+    this.#source.pause();
+  }
+
+  resume(): void {
+    if (this.#source.isPaused()) this.#source.resume();
+  }
+
+  begin(contentType: string): void {
+    this.#sink.writeHead(200, { 'content-type': contentType });
+  }
+
+  write(pieces: readonly Uint8Array[], sent: () => void): void {
+    this.#sink.cork();
+    for (const [index, piece] of pieces.entries()) {
+      if (index < pieces.length - 1) this.#sink.write(piece);
+      else this.#sink.write(piece, sent);
+    }
+    this.#sink.uncork();
+  }
+
+  end(pieces: readonly Uint8Array[], { bytes }: AnswerEnd, sent: () => void): void {
+    this.#sink.once('finish', sent).cork();
+    for (const piece of pieces) this.#sink.write(piece);
+    // Uncorks.
+    this.#sink.end(bytes);
+  }
+
+  giveUp(): void {
+    if (!this.#source.complete) this.#source.socket.destroy();
+  }
+
+  destroy(): void {
+    this.#sink.destroy();
+  }
+}

@@ -1,0 +1,106 @@
+// A call on a stream of HTTP/2. Request and response objects would cost more than a small call itself.
+
+import { HeaderBlock } from '../../../lib/http2/header-block.js';
+import { errorCodes } from '../../../lib/http2/protocol.js';
+import type { ServerStream } from '../../../lib/http2/server-stream.js';
+import { type Connection, connectionOf } from '../../auth/connection.js';
+import type { AnswerEnd } from '../call/protocols.js';
+import type { ExchangeListener, LaneExchange } from './exchange.js';
+
+/** The heads of ordinary answers, by content type. There are as many as protocols. */
+const heads = new Map<string, HeaderBlock>();
+/** Trailers that come again, since they say that all is well. */
+const encodedTrailers = new WeakMap<object, HeaderBlock>();
+
+export class Http2Exchange implements LaneExchange {
+  readonly connection: Connection;
+  readonly #stream: ServerStream;
+  readonly #extraHeaders: Readonly<Record<string, string>>;
+  #isPaused = false;
+  /** Bytes that came meanwhile. Their sender does not get them granted again before it may go on. */
+  #pausedBytes = 0;
+
+  constructor(stream: ServerStream, extraHeaders: Readonly<Record<string, string>>) {
+    this.#stream = stream;
+    this.#extraHeaders = extraHeaders;
+    this.connection = connectionOf(stream.socket);
+  }
+
+  get headers(): ServerStream['headers'] {
+    return this.#stream.headers;
+  }
+
+  get session(): object {
+    return this.#stream.socket;
+  }
+
+  get isGone(): boolean {
+    return this.#stream.isClosed;
+  }
+
+  listen({ data, end, closed }: ExchangeListener): void {
+    this.#stream.listen({
+      data: (piece) => {
+        data(piece);
+        if (this.#isPaused) this.#pausedBytes += piece.length;
+        else this.#stream.taken(piece.length);
+      },
+      end,
+      closed,
+    });
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    if (this.#pausedBytes === 0) return;
+    this.#stream.taken(this.#pausedBytes);
+    this.#pausedBytes = 0;
+  }
+
+  begin(contentType: string): void {
+    this.#stream.respond(headOf(contentType, this.#extraHeaders));
+  }
+
+  write(pieces: readonly Uint8Array[], sent: () => void): void {
+    for (const [index, piece] of pieces.entries())
+      this.#stream.write(piece, index < pieces.length - 1 ? undefined : sent);
+  }
+
+  end(pieces: readonly Uint8Array[], { bytes, trailers }: AnswerEnd, sent: () => void): void {
+    for (const piece of pieces) this.#stream.write(piece);
+    if (bytes !== undefined) this.#stream.write(bytes);
+    this.#stream.end(trailers && blockOf(trailers), sent);
+  }
+
+  giveUp(): void {
+    this.#stream.reset(errorCodes.noError);
+  }
+
+  destroy(): void {
+    this.#stream.reset(errorCodes.internalError);
+  }
+}
+
+function headOf(contentType: string, extraHeaders: Readonly<Record<string, string>>): HeaderBlock {
+  const fields = { ':status': 200, 'content-type': contentType, ...extraHeaders };
+  if (Object.keys(extraHeaders).length > 0) return new HeaderBlock(fields);
+  let head = heads.get(contentType);
+  if (head === undefined) {
+    head = new HeaderBlock(fields);
+    heads.set(contentType, head);
+  }
+  return head;
+}
+
+function blockOf(trailers: NonNullable<AnswerEnd['trailers']>): HeaderBlock {
+  let block = encodedTrailers.get(trailers);
+  if (block === undefined) {
+    block = new HeaderBlock(trailers);
+    encodedTrailers.set(trailers, block);
+  }
+  return block;
+}

@@ -1,0 +1,20 @@
+// A call that the lane serves.
+
+import type { LaneParts } from '../call/rpc-deps.js';
+import type { LaneCall } from './call.js';
+import type { RequestMessages } from './request-messages.js';
+
+/** Sends the answer but for its last bytes, and returns those. */
+export type Serve = (parts: LaneParts, call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
+
+export interface LaneMethod {
+  /** `package.Service/Method`. */
+  readonly name: string;
+  readonly serve: Serve;
+  /** Answers while the request is still coming, which HTTP/1.1 cannot carry. */
+  readonly needsHttp2: boolean;
+  /** In the Connect protocol there are no envelopes around the messages of such a method. */
+  readonly isUnary: boolean;
+  /** Its answers shrink when they are compressed. */
+  readonly isText?: boolean;
+}

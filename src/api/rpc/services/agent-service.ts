@@ -1,0 +1,170 @@
+// cairn.v1.AgentService: what the other nodes of the cluster ask of this one.
+
+import type { ServiceImpl } from '@connectrpc/connect';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import { type BlobHash, type Digest, hashHex, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
+import type { LocalStore } from '../../../store/cas/local-store.js';
+import type { NodeNotes } from '../../../store/replicated/key-records/node-key-records.js';
+import type { SweptNode } from '../../../store/replicated/replica/delete-participant.js';
+import { toDigestMessage } from '../blobs/digest-message.js';
+import { refuseTooMany } from '../blobs/missing-digests.js';
+import { concurrently } from '../call/concurrently.js';
+import { untilDone } from '../call/until-done.js';
+import { type HoldPartsParts, holdParts } from './hold-blobs.js';
+
+export interface FillProgress {
+  /** Blobs that were looked at. */
+  readonly examined: number;
+  /** Blobs that were fetched, and the sum of their sizes. */
+  readonly copied: number;
+  readonly copiedBytes: number;
+}
+
+export interface AgentParts {
+  readonly nodeId: string;
+  readonly version: string;
+  /** This node's own. */
+  readonly store: Pick<LocalStore, 'list' | 'stat' | 'verify' | 'usage'>;
+  readonly clock: Pick<Clock, 'after'>;
+  freeBytes(): Promise<number>;
+  /** Fetches what this node lacks of a group. `failed_precondition` when it keeps no copies of that. */
+  fill(group: number, signal: AbortSignal, onProgress: (progress: FillProgress) => void): Promise<void>;
+  /** Resolves when this node goes by that placement or a later one, and no write of these blobs is under way any more that was then. */
+  writesSettled(blobs: readonly BlobHash[], placementRevision: number): Promise<void>;
+  /** Stores a blob on this node alone. */
+  take(
+    source: AsyncIterable<Uint8Array>,
+    options: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+  ): Promise<WriteResult>;
+  /** For those who ask this node. */
+  readonly beginHold: HoldPartsParts['beginHold'];
+  /** `failed_precondition` where no other node has these blobs. */
+  swept(): SweptNode;
+  /** The same. */
+  notes(): NodeNotes;
+}
+
+const noNote = new Uint8Array(0);
+
+export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<typeof AgentService> {
+  const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, notes } = parts;
+  return {
+    async describe() {
+      const { blobs, bytes } = await store.usage();
+      return {
+        ...{ nodeId, version },
+        blobCount: BigInt(blobs),
+        blobBytes: BigInt(bytes),
+        freeBytes: BigInt(await freeBytes()),
+      };
+    },
+    async listBlobs({ after, through, limit }) {
+      const last = through.length === 0 ? undefined : hashHex(toHash(through));
+      const listed = await store.list({
+        after: after.length === 0 ? undefined : toHash(after),
+        limit: Math.min(limit || limits.listPageCountMax, limits.listPageCountMax),
+      });
+      const digests = last === undefined ? listed : listed.filter(({ hash }) => hashHex(hash) <= last);
+      const kept = await store.stat(hashesOf(digests), { kept: true });
+      return { digests: digests.map(toDigestMessage), areParts: kept.map((stat) => stat === undefined) };
+    },
+    async verify(request, { signal }) {
+      const hashes = checkedHashes(request.hashes);
+      const goOn = () => refuseWhenCanceled(signal);
+      const conditions = await concurrently(hashes, limits.verifyConcurrencyMax, signal, (hash) =>
+        store.verify(hash, goOn),
+      );
+      return {
+        damaged: hashes.filter((_, index) => conditions[index] === 'damaged'),
+        missing: hashes.filter((_, index) => conditions[index] === 'absent'),
+      };
+    },
+    async *fill({ group }, { signal }) {
+      let progress: FillProgress = { examined: 0, copied: 0, copiedBytes: 0 };
+      const filling = fill(group, signal, (latest) => {
+        progress = latest;
+      });
+      for await (const done of untilDone(filling, clock)) {
+        const { examined, copied, copiedBytes } = progress;
+        yield {
+          examinedCount: BigInt(examined),
+          fetchedCount: BigInt(copied),
+          fetchedBytes: BigInt(copiedBytes),
+          done,
+        };
+      }
+    },
+    async *awaitWrites({ hashes, placementRevision }) {
+      const settled = writesSettled(checkedHashes(hashes), Number(placementRevision));
+      for await (const done of untilDone(settled, clock)) yield { done };
+    },
+    async *takeBlob(requests, { signal }) {
+      const taking = takeBlob(parts, requests[Symbol.asyncIterator](), signal);
+      for await (const done of untilDone(taking, clock)) if (!done) yield {};
+      const { digest, existed } = await taking;
+      yield { digest: toDigestMessage(digest), existed };
+    },
+    shareHold: (_request, { signal }) => holdParts(parts, signal),
+    async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
+      const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
+      return { staying: await swept().condemn(sweep, checkedHashes(hashes), cause) };
+    },
+    findHeldParts: async ({ hashes }) => ({ held: await swept().findHeld(checkedHashes(hashes)) }),
+    async endSweep({ sweep, unneeded }) {
+      const { deleted, spared } = await swept().endSweep(sweep, checkedHashes(unneeded));
+      return { deleted: [...deleted], spared: [...spared] };
+    },
+    async readNotes({ keys }) {
+      const found = await notes().readNotes(checkedHashes(keys));
+      return { contents: found.map((note) => note ?? noNote) };
+    },
+    async mergeNotes(request) {
+      const keys = checkedHashes(request.notes.map(({ key }) => key));
+      await notes().mergeNotes(request.notes.map(({ content }, index) => ({ key: keys[index]!, bytes: content })));
+      return {};
+    },
+    async listOwnNotes({ after }) {
+      const found = await notes().listNotes(after.length === 0 ? undefined : toHash(after));
+      return { notes: found.map(({ key, bytes }) => ({ key, content: bytes })) };
+    },
+    async findReferences({ hashes }) {
+      const found = await notes().findReferences(checkedHashes(hashes));
+      return { references: found.map(({ blob, namespace, key }) => ({ hash: blob, namespace, key })) };
+    },
+  };
+}
+
+async function takeBlob(
+  { take }: AgentParts,
+  requests: AsyncIterator<TakeBlobRequest>,
+  signal: AbortSignal,
+): Promise<WriteResult> {
+  const next = async () => {
+    const { done, value } = await requests.next();
+    if (done) throw new CairnError('invalid_argument', 'the stream has ended before the blob');
+    return value;
+  };
+  const first = await next();
+  async function* pieces() {
+    for (let request = first; ; request = await next()) {
+      yield request.data;
+      if (request.last) return;
+    }
+  }
+  const expect = first.expectedHash.length === 0 ? undefined : { hash: toHash(first.expectedHash) };
+  return take(pieces(), { expect, part: first.asPart || undefined, signal });
+}
+
+function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {
+  refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+  return hashes.map(toHash);
+}
+
+function hashesOf(digests: readonly Digest[]): BlobHash[] {
+  return digests.map(({ hash }) => hash);
+}

@@ -1,0 +1,205 @@
+// cairn.v1.ClusterService: the nodes of the cluster, and what operators order for them.
+
+import type { ServiceImpl } from '@connectrpc/connect';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { Clock } from '../../../base/clock.js';
+import { type BlobHash, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import {
+  type Cluster,
+  type ClusterHealthSource,
+  type LocatedReplica,
+  type NodeState,
+  nodeRoles,
+} from '../../../cluster/cluster.js';
+import type { ClusterMember, KnownNode } from '../../../cluster/cluster-member.js';
+import { type Nodes, noNode } from '../../../cluster/nodes.js';
+import {
+  type ClusterService,
+  type HeartbeatRequest,
+  type ListNodesRequest,
+  NodeOrder,
+  type RegisterNodeRequest,
+  ReplicaRole,
+} from '../../../gen/cairn/v1/cluster_service_pb.js';
+import type { ServingState } from '../../common/serving-state.js';
+import { refuseTooMany } from '../blobs/missing-digests.js';
+import { fromRoleMessage, fromStatsMessage, fromStatusMessage, toNodeMessage } from '../call/node-messages.js';
+import { shortPageCount } from '../call/page-count.js';
+import { decodePageToken, encodePageToken } from '../call/page-token.js';
+import { firstAborted } from '../call/until-aborted.js';
+import { toConditionMessage, toHealthMessage } from './health-messages.js';
+
+export interface ClusterParts {
+  readonly cluster: Pick<Cluster, 'info'>;
+  /** This node. */
+  readonly nodeId: string;
+  readonly health: ClusterHealthSource;
+  readonly nodes: Nodes;
+  readonly member: Pick<ClusterMember, 'known' | 'register' | 'heartbeat' | 'tellSteward' | 'turn' | 'stewardId'>;
+  /** How many nodes keep each blob; 0 where each keeps its own. */
+  replicas(): number;
+  /** Groups of blobs of which some node lacks copies, counted for each such node. */
+  groupsBehind(): number;
+  /** Grows whenever blobs belong to other nodes than before; 0 where each keeps its own. */
+  placementEpoch(): number;
+  /** One list for each hash, in order. */
+  locate(hashes: readonly BlobHash[]): Promise<LocatedReplica[][]>;
+}
+
+export interface ClusterServiceParts extends ClusterParts {
+  readonly clock: Clock;
+  readonly serving: ServingState;
+}
+
+export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof ClusterService> {
+  const { nodes, member } = parts;
+  return {
+    async registerNode(request) {
+      await member.register(descriptionIn(request));
+      return { nodes: (await member.known()).map(toNodeMessage) };
+    },
+    async deregisterNode({ nodeId }) {
+      await nodes.remove(nodeId);
+      return {};
+    },
+    getNode: async ({ nodeId }) => ({ node: toNodeMessage(await knownNode(parts, nodeId)) }),
+    listNodes: (request) => listNodes(parts, request),
+    async updateNodeStatus({ nodeId, status }) {
+      await order(nodes, nodeId, fromStatusMessage(status));
+      return { node: toNodeMessage(await knownNode(parts, nodeId)) };
+    },
+    heartbeat: (request) => heartbeat(parts, request),
+    watchNodes: (_request, { signal }) => watchNodes(parts, signal),
+    async locateReplicas({ hashes }) {
+      refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
+      const located = await parts.locate(hashes.map(toHash));
+      return { blobs: located.map((replicas) => ({ replicas: replicas.map(toReplicaMessage) })) };
+    },
+    async getClusterInfo() {
+      const [info, health] = await Promise.all([parts.cluster.info(), parts.health.report()]);
+      const sum = (of: (node: (typeof info.nodes)[number]) => number) =>
+        info.nodes.reduce((total, node) => total + of(node), 0);
+      return {
+        clusterName: info.clusterId,
+        totalNodes: info.nodes.length,
+        onlineNodes: nodes.list().filter(({ isOnline }) => isOnline).length,
+        masterNodes: sum(({ roles }) => Number(roles.includes('master'))),
+        dataNodes: sum(({ roles }) => Number(roles.includes('datanode'))),
+        capacityBytes: BigInt(sum(({ capacityBytes }) => capacityBytes)),
+        usedBytes: BigInt(sum(({ usedBytes }) => usedBytes)),
+        replicas: parts.replicas(),
+        groupsBehind: parts.groupsBehind(),
+        healthy: health.state === 'ok',
+        stewardNodeId: member.stewardId ?? '',
+        health: toHealthMessage(health),
+      };
+    },
+    async getNodeHealth() {
+      const conditions = (await parts.health.ownConditions()).map(toConditionMessage);
+      return { conditions, timeMs: BigInt(parts.clock.now()) };
+    },
+    async checkStop(request) {
+      const nodeId = request.nodeId || parts.nodeId;
+      return { nodeId, obstacles: await parts.health.stopObstacles(nodeId) };
+    },
+  };
+}
+
+function toReplicaMessage({ nodeId, role, isPresent }: LocatedReplica) {
+  const message = { nodeId, role: ReplicaRole[role.toUpperCase() as Uppercase<typeof role>] };
+  return isPresent === undefined ? message : { ...message, present: isPresent };
+}
+
+function descriptionIn({ nodeId, address, roles, zone, capacityBytes, capabilities }: RegisterNodeRequest) {
+  const wanted = roles.map(fromRoleMessage);
+  return {
+    ...{ nodeId, zone, capabilities, capacityBytes: Number(capacityBytes) },
+    url: address.includes('://') ? address : `http://${address}`,
+    roles: roles.length === 0 ? nodeRoles : nodeRoles.filter((role) => wanted.includes(role)),
+  };
+}
+
+async function knownNode({ member }: ClusterParts, nodeId: string): Promise<KnownNode> {
+  const node = (await member.known()).find((each) => each.nodeId === nodeId);
+  if (node === undefined) throw noNode(nodeId);
+  return node;
+}
+
+async function listNodes({ member }: ClusterParts, request: ListNodesRequest) {
+  const { zone, onlyAlive, pageToken, stewardTurn } = request;
+  if (stewardTurn !== 0n && BigInt(member.turn ?? 0) !== stewardTurn) {
+    throw new CairnError('unavailable', 'this node does not look after the cluster');
+  }
+  const [role, state] = [fromRoleMessage(request.role), fromStatusMessage(request.status)];
+  const limit = shortPageCount(request.pageSize);
+  const list = `cairn.v1.ClusterService/ListNodes/${JSON.stringify([role, state, zone, onlyAlive])}`;
+  const after = pageToken === '' ? '' : Buffer.from(decodePageToken(list, pageToken)).toString();
+  const found = (await member.known())
+    .filter((node) => role === undefined || node.roles.includes(role))
+    .filter((node) => state === undefined || node.state === state)
+    .filter((node) => (zone === '' || node.zone === zone) && (!onlyAlive || node.isOnline));
+  const rest = found.filter(({ nodeId }) => nodeId > after);
+  const page = rest.slice(0, limit);
+  const last = page.at(-1);
+  return {
+    nodes: page.map(toNodeMessage),
+    nextPageToken: last !== undefined && rest.length > limit ? encodePageToken(list, Buffer.from(last.nodeId)) : '',
+    totalCount: found.length,
+  };
+}
+
+async function order(nodes: Nodes, nodeId: string, state: NodeState | undefined): Promise<void> {
+  if (state !== 'online' && state !== 'maintenance' && state !== 'draining') {
+    throw new CairnError('invalid_argument', 'a node can be ordered to be in MAINTENANCE, DRAINING or ONLINE');
+  }
+  if (state !== 'maintenance') await nodes.setDraining(nodeId, state === 'draining');
+  await nodes.setMaintenance(nodeId, state === 'maintenance');
+}
+
+async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServiceParts, request: HeartbeatRequest) {
+  const { nodeId, stewardTurn } = request;
+  const node = nodes.find(nodeId);
+  if (node === undefined) throw noNode(nodeId);
+  const stats = fromStatsMessage(request.stats);
+  const interval =
+    stewardTurn === 0n
+      ? await member.tellSteward(nodeId, stats)
+      : await member.heartbeat(Number(stewardTurn), nodeId, stats);
+  const orders = { maintenance: [NodeOrder.REFUSE_WRITES], draining: [NodeOrder.REFUSE_WRITES, NodeOrder.DRAIN] };
+  return {
+    serverTimeMs: BigInt(clock.now()),
+    intervalMs: BigInt(interval),
+    placementEpoch: BigInt(placementEpoch()),
+    orders: node.state === 'maintenance' || node.state === 'draining' ? orders[node.state] : [],
+  };
+}
+
+/** Ends when the server drains, so that it does not hold up the drain. */
+async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceParts, signal: AbortSignal) {
+  /** What was told of each node, by name. */
+  let told: ReadonlyMap<string, string> | undefined;
+  while (serving.status !== 'draining') {
+    // Looked out for before the nodes are read, so that no change in between is missed.
+    const change = new AbortController();
+    const stop = nodes.onChange(() => change.abort());
+    try {
+      const known = await member.known();
+      const now = new Map(known.map(({ heartbeat: _, ...node }) => [node.nodeId, JSON.stringify(node)]));
+      const changed = known.filter(({ nodeId }) => told?.get(nodeId) !== now.get(nodeId));
+      const removedNodeIds = [...(told?.keys() ?? [])].filter((nodeId) => !now.has(nodeId));
+      if (told === undefined || changed.length > 0 || removedNodeIds.length > 0) {
+        yield { nodes: changed.map(toNodeMessage), removedNodeIds };
+      }
+      told = now;
+      // Who is suspect stands in no row, so that has to be asked for now and then.
+      const cancel = clock.after(limits.heartbeatMilliseconds, () => change.abort());
+      await firstAborted([signal, serving.changed, change.signal]);
+      cancel();
+      refuseWhenCanceled(signal);
+    } finally {
+      stop();
+    }
+  }
+}

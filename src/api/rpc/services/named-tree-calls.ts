@@ -1,0 +1,129 @@
+// The calls of cairn.v1.TreeService that are about names of trees.
+
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { TreeReader } from '../../../format/tree/tree-reader.js';
+import type {
+  ListNamedTreesRequest,
+  ListTreeVersionsRequest,
+  PruneNamedTreeRequest,
+  SetNamedTreeRequest,
+  TreeService,
+} from '../../../gen/cairn/v1/tree_service_pb.js';
+import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
+import type { TreeNames } from '../../../names/tree/tree-names.js';
+import { refuseIncomplete } from '../../trees/refuse-incomplete.js';
+import { callNodes } from '../../trees/tree-nodes.js';
+import { shortPageCount } from '../call/page-count.js';
+import { decodePageToken, encodePageToken } from '../call/page-token.js';
+import type { RpcParts } from '../call/rpc-deps.js';
+
+type Parts = Pick<RpcParts, 'store' | 'completeTrees' | 'treeNames'>;
+
+type NamedTreeMethod =
+  | 'setNamedTree'
+  | 'getNamedTree'
+  | 'listNamedTrees'
+  | 'listTreeVersions'
+  | 'deleteNamedTree'
+  | 'pruneNamedTree';
+
+export function namedTreeCalls(parts: Parts): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
+  const names = (): TreeNames => {
+    if (parts.treeNames === undefined) throw new CairnError('unimplemented', 'this server keeps no names of trees');
+    return parts.treeNames;
+  };
+  return {
+    setNamedTree: async (request, context) => ({ tree: message(await setNamedTree(parts, names(), request, context)) }),
+    getNamedTree: async ({ name }) => ({ tree: message(await names().find(name)) }),
+    listNamedTrees: (request) => listNamedTrees(names(), request),
+    listTreeVersions: (request) => listTreeVersions(names(), request),
+    async deleteNamedTree({ name }) {
+      await names().remove(name);
+      return {};
+    },
+    pruneNamedTree: (request) => pruneNamedTree(names(), request),
+  };
+}
+
+async function setNamedTree(parts: Parts, names: TreeNames, request: SetNamedTreeRequest, { signal }: HandlerContext) {
+  const { name, host, expectedVersion } = request;
+  const tree = toHash(request.tree);
+  const { itemCount, fileBytes } = await TreeReader.open(callNodes(parts.store, signal), tree);
+  const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
+  return names.set({ name, tree, host, itemCount, fileBytes, expectedVersion: expected }, () =>
+    refuseIncomplete(parts, tree, signal),
+  );
+}
+
+async function listNamedTrees(names: TreeNames, { pageSize, pageToken }: ListNamedTreesRequest) {
+  const list = 'cairn.v1.TreeService/ListNamedTrees';
+  const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
+  const limit = shortPageCount(pageSize);
+  // One tree more than the page has room for shows whether there is another page.
+  const [found, total] = await Promise.all([names.list({ after, limit: limit + 1 }), names.count()]);
+  return page(list, found, limit, total, ({ name }) => name);
+}
+
+async function listTreeVersions(names: TreeNames, { name, pageSize, pageToken }: ListTreeVersionsRequest) {
+  const list = `cairn.v1.TreeService/ListTreeVersions/${name}`;
+  const before = versionOf(list, pageToken);
+  const limit = shortPageCount(pageSize);
+  const [found, total] = await Promise.all([
+    names.versions(name, { before, limit: limit + 1 }),
+    names.countVersions(name),
+  ]);
+  return page(list, found, limit, total, ({ version }) => `${version}`);
+}
+
+async function pruneNamedTree(names: TreeNames, request: PruneNamedTreeRequest) {
+  const { name, dryRun } = request;
+  const rule = {
+    last: Number(request.keepLast),
+    daily: Number(request.keepDaily),
+    weekly: Number(request.keepWeekly),
+    monthly: Number(request.keepMonthly),
+  };
+  const list = `cairn.v1.TreeService/PruneNamedTree/${name}`;
+  const before = versionOf(list, request.pageToken);
+  const pruned = await names.prune(name, rule, { before, isQuestion: dryRun });
+  const isAll = pruned.length < limits.prunedAtOnceCountMax;
+  return {
+    trees: pruned.map(message),
+    nextPageToken: isAll ? '' : encodePageToken(list, Buffer.from(`${pruned.at(-1)!.version}`)),
+  };
+}
+
+/** The version that the page before ended with. */
+function versionOf(list: string, pageToken: string): number | undefined {
+  return pageToken === '' ? undefined : Number(Buffer.from(decodePageToken(list, pageToken)).toString());
+}
+
+function page(
+  list: string,
+  found: readonly NamedTree[],
+  limit: number,
+  total: number,
+  positionOf: (last: NamedTree) => string,
+) {
+  const trees = found.slice(0, limit);
+  const last = trees.at(-1);
+  return {
+    trees: trees.map(message),
+    nextPageToken:
+      last !== undefined && found.length > limit ? encodePageToken(list, Buffer.from(positionOf(last))) : '',
+    totalCount: BigInt(total),
+  };
+}
+
+function message({ name, version, tree, storedAt, host, itemCount, fileBytes }: NamedTree) {
+  return {
+    ...{ name, tree, host },
+    version: BigInt(version),
+    storedAtMs: BigInt(storedAt),
+    itemCount: BigInt(itemCount),
+    fileBytes: BigInt(fileBytes),
+  };
+}

@@ -1,0 +1,83 @@
+// The calls of cairn.v1.RetentionService that are about pins.
+
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { formatHash, hashLength, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import {
+  type AddPinRequest,
+  type ListPinsRequest,
+  PinnedKind as MessageKind,
+  type RetentionService,
+} from '../../../gen/cairn/v1/retention_service_pb.js';
+import { refuseMissingChunks } from '../../../names/file/missing-chunks.js';
+import type { Pin } from '../../../names/pin/pin-rows.js';
+import { type PinnedKind, pinnedKind } from '../../../names/pin/pinned-kind.js';
+import { noPin, type Pins } from '../../../names/pin/pins.js';
+import { refuseIncomplete, type TreeCheckParts } from '../../trees/refuse-incomplete.js';
+import { shortPageCount } from '../call/page-count.js';
+import { decodePageToken, encodePageToken } from '../call/page-token.js';
+
+interface Parts extends TreeCheckParts {
+  readonly pins: Pins;
+}
+
+const kinds: Readonly<Record<PinnedKind, MessageKind>> = {
+  blob: MessageKind.BLOB,
+  tree: MessageKind.TREE,
+  file: MessageKind.FILE,
+};
+
+export function pinCalls(
+  parts: Parts,
+): Pick<ServiceImpl<typeof RetentionService>, 'addPin' | 'listPins' | 'removePins'> {
+  return {
+    addPin: async (request, context) => ({ pin: message(await addPin(parts, request, context)) }),
+    listPins: (request) => listPins(parts.pins, request),
+    async removePins({ name, hash }) {
+      await parts.pins.remove(name, hash.length === 0 ? undefined : toHash(hash));
+      return {};
+    },
+  };
+}
+
+async function addPin(parts: Parts, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
+  const blob = toHash(hash);
+  const look = async () => {
+    // Also finds out whether the blob is still there.
+    const kind = await pinnedKind(parts.store, blob);
+    const [found] = await parts.store.stat([blob], { held: true });
+    if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted meanwhile`);
+    if (kind === 'tree') await refuseIncomplete(parts, blob, signal);
+    if (kind === 'file') await refuseMissingChunks(parts.store, { root: blob }, signal);
+  };
+  return parts.pins.add({ name, blob, kind: await pinnedKind(parts.store, blob) }, look);
+}
+
+async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest) {
+  const list = `cairn.v1.RetentionService/ListPins/${of}`;
+  const name = of === '' ? undefined : of;
+  const limit = shortPageCount(pageSize);
+  // One pin more than the page has room for shows whether there is another page.
+  const after = pageToken === '' ? undefined : placeOf(decodePageToken(list, pageToken));
+  const [found, total] = await Promise.all([pins.list({ name, after, limit: limit + 1 }), pins.count(name)]);
+  if (name !== undefined && total === 0) throw noPin(name);
+  const page = found.slice(0, limit);
+  const last = page.at(-1);
+  return {
+    pins: page.map(message),
+    nextPageToken: last !== undefined && found.length > limit ? encodePageToken(list, tokenOf(last)) : '',
+    totalCount: BigInt(total),
+  };
+}
+
+function tokenOf({ name, blob }: Pin): Uint8Array {
+  return Buffer.concat([blob, Buffer.from(name)]);
+}
+
+function placeOf(token: Uint8Array): Pick<Pin, 'name' | 'blob'> {
+  return { blob: toHash(token.slice(0, hashLength)), name: Buffer.from(token.slice(hashLength)).toString() };
+}
+
+function message({ name, blob, kind, addedAt }: Pin) {
+  return { name, hash: blob, kind: kinds[kind], addedAtMs: BigInt(addedAt) };
+}

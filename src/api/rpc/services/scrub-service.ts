@@ -1,0 +1,75 @@
+// cairn.v1.ScrubService: the look at old blobs, and what it has found.
+
+import type { ServiceImpl } from '@connectrpc/connect';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { ScrubService } from '../../../gen/cairn/v1/scrub_service_pb.js';
+import type { LocalStore } from '../../../store/cas/local-store.js';
+import type { Scrubbed, Scrubber } from '../../../store/cas/scrub/scrubber.js';
+import { damagedRanges } from '../../../store/cas/verify-blob.js';
+import { toDigestMessage } from '../blobs/digest-message.js';
+import { untilDone } from '../call/until-done.js';
+
+export interface ScrubParts {
+  readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow'>;
+  /** The store itself: what is read here does not count as used. */
+  readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
+}
+
+export interface ScrubServiceParts extends ScrubParts {
+  readonly store: Pick<BlobStore, 'usage'>;
+  readonly clock: Pick<Clock, 'after'>;
+  /** Undefined where there is no metadata that could need blobs. */
+  readonly retention?: { whatNeeds(blob: BlobHash): Promise<string | undefined> } | undefined;
+}
+
+export function scrubService(parts: ScrubServiceParts): ServiceImpl<typeof ScrubService> {
+  const { scrubber, damaged, store, clock, retention } = parts;
+  return {
+    getScrubState() {
+      const { checkedSince, checkedPart, damaged, unreadable } = scrubber.state;
+      return {
+        checkedSinceMs: BigInt(checkedSince),
+        checkedPercent: Math.floor(100 * checkedPart),
+        damagedCount: BigInt(damaged),
+        unreadableCount: BigInt(unreadable),
+      };
+    },
+    async *checkBlobs(_request, { signal }) {
+      const { bytes: totalBytes } = await store.usage();
+      let latest: Pick<Scrubbed, 'blobs' | 'bytes'> = { blobs: 0, bytes: 0 };
+      const onProgress = (scrubbed: Scrubbed) => {
+        latest = scrubbed;
+      };
+      for await (const done of untilDone(scrubber.scrubNow({ signal, onProgress }), clock)) {
+        yield {
+          blobCount: BigInt(latest.blobs),
+          blobBytes: BigInt(latest.bytes),
+          totalBytes: BigInt(totalBytes),
+          done,
+        };
+      }
+    },
+    async *listDamagedBlobs(_request, { signal }) {
+      let after: BlobHash | undefined;
+      for (let left = scrubber.state.damaged; left > 0; ) {
+        const limit = Math.min(left, limits.scrubListCountMax);
+        const found = await damaged.listDamaged({ after, limit });
+        for (const digest of found) {
+          refuseWhenCanceled(signal);
+          const ranges = await damagedRanges(damaged, digest);
+          yield {
+            digest: toDigestMessage(digest),
+            damaged: ranges.map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) })),
+            neededBy: (await retention?.whatNeeds(digest.hash)) ?? '',
+          };
+        }
+        after = found.at(-1)?.hash;
+        left = found.length < limit ? 0 : left - found.length;
+      }
+    },
+  };
+}

@@ -1,0 +1,150 @@
+// hugo.v1.storage.StorageService: reads and writes the blocks of numbered files.
+
+import type { MessageInitShape } from '@bufbuild/protobuf';
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import { concatBytes } from '../../../base/bytes.js';
+import { formatHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { crc32 } from '../../../base/node/crc32.js';
+import type {
+  BlockSchema,
+  Read_Request,
+  StorageService,
+  StreamWrite_Request,
+  WriteBlock_Request,
+} from '../../../gen/hugo/v1/storage/storage_pb.js';
+import type { BlockPart } from '../../../names/block/block-node.js';
+import type { BlockVersion } from '../../../names/block/block-rows.js';
+import type { BlockPlace, NumberedFiles } from '../../../names/block/numbered-files.js';
+import { concurrently } from '../call/concurrently.js';
+
+export interface StorageServiceParts {
+  readonly store: BlobStore;
+  readonly numberedFiles: NumberedFiles;
+}
+
+type BlockMessage = MessageInitShape<typeof BlockSchema>;
+
+/** Bytes of a block's message beside its data, at most. */
+const headBytes = 32;
+
+export function storageService(parts: StorageServiceParts): ServiceImpl<typeof StorageService> {
+  return {
+    read: async (request, { signal }) => ({ blocks: await readAll(parts, request, signal) }),
+    async *streamRead(request, { signal }) {
+      const { file, start, end } = await wanted(parts, request);
+      for await (const place of parts.numberedFiles.places(file, start, end)) {
+        refuseWhenCanceled(signal);
+        yield { block: await readBlock(parts.store, place) };
+      }
+    },
+    write: async (request) => ({ blockIdx: BigInt(await write(parts, request)) }),
+    streamWrite: async (requests, context) => ({ blockIdx: await writeStream(parts, requests, context) }),
+  };
+}
+
+async function readAll(parts: StorageServiceParts, request: Read_Request, signal: AbortSignal) {
+  const { file, start, end } = await wanted(parts, request);
+  const places: BlockPlace[] = [];
+  let bytes = 0;
+  for await (const place of parts.numberedFiles.places(file, start, end)) {
+    places.push(place);
+    bytes += headBytes + (place.block?.bytes ?? 0);
+    if (bytes > limits.answerBytesMax) {
+      throw new CairnError('too_large', 'these blocks do not fit into one answer: StreamRead sends any number');
+    }
+  }
+  return concurrently(places, limits.blocksAtOnceCountMax, signal, (place) => readBlock(parts.store, place));
+}
+
+/** The version that is asked for, and from which place to before which. */
+async function wanted(
+  { numberedFiles }: StorageServiceParts,
+  { ino, startBlockIdx, endBlockIdx, historyVersion }: Read_Request,
+): Promise<{ readonly file: BlockVersion; readonly start: number; readonly end: number }> {
+  const file = await numberedFiles.find(ino, historyVersion === undefined ? undefined : Number(historyVersion));
+  const start = startBlockIdx?.val ?? 0n;
+  const last = endBlockIdx?.val;
+  if (last !== undefined && start > last) {
+    throw new CairnError('invalid_argument', `the first block, ${start}, is behind the last, ${last}`);
+  }
+  return { file, start: Number(start), end: last === undefined ? file.end : Math.min(Number(last) + 1, file.end) };
+}
+
+async function readBlock(store: BlobStore, { index, block }: BlockPlace): Promise<BlockMessage> {
+  if (block === undefined) return { index: BigInt(index) };
+  const handle = await store.open(block.blob);
+  if (handle === undefined) {
+    throw new CairnError('corrupt', `block ${index} is missing, which is ${formatHash(block.blob)}`);
+  }
+  try {
+    const pieces: Uint8Array[] = [];
+    for await (const piece of blobPieces(handle)) pieces.push(piece);
+    const data = concatBytes(pieces);
+    return { data, len: data.length, index: BigInt(index), crc32: crc32(data) };
+  } finally {
+    await handle.close();
+  }
+}
+
+function write(
+  { numberedFiles }: StorageServiceParts,
+  { ino, blockIdx, blockData, crc32: expected }: WriteBlock_Request,
+): Promise<number> {
+  checkSize(blockData);
+  if (expected !== 0 && crc32(blockData) !== expected) {
+    throw new CairnError('invalid_argument', 'the block has another CRC-32 than the request says');
+  }
+  return numberedFiles.write(ino, blockIdx === undefined ? undefined : Number(blockIdx), blockData);
+}
+
+async function writeStream(
+  { numberedFiles }: StorageServiceParts,
+  requests: AsyncIterable<StreamWrite_Request>,
+  { signal }: HandlerContext,
+): Promise<bigint[]> {
+  const messages = requests[Symbol.asyncIterator]();
+  const first = await messages.next();
+  const header = first.done ? undefined : first.value.mode;
+  if (header?.case !== 'header') {
+    throw new CairnError('failed_precondition', 'the first message must be the header, which names the file');
+  }
+  const { ino } = header.value;
+  const added = numberedFiles.newBlocks(ino);
+  const blocks: Promise<BlockPart>[] = [];
+  try {
+    for (let step = await messages.next(); !step.done; step = await messages.next()) {
+      const { mode } = step.value;
+      if (mode.case !== 'block') {
+        throw new CairnError('failed_precondition', 'after the header, each message must have a block');
+      }
+      if (blocks.length === limits.blocksPerStreamCountMax) {
+        throw new CairnError('too_large', `one call appends at most ${limits.blocksPerStreamCountMax} blocks`);
+      }
+      checkSize(mode.value);
+      await blocks.at(-limits.blocksAtOnceCountMax);
+      const stored = added.add(mode.value);
+      // It is told when the block is waited for.
+      stored.catch(() => {});
+      blocks.push(stored);
+    }
+    const stored = await Promise.all(blocks);
+    if (signal.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });
+    if (stored.length === 0) return [];
+    const start = await numberedFiles.append(ino, stored, added);
+    return stored.map((_, at) => BigInt(start + at));
+  } finally {
+    await Promise.allSettled(blocks);
+    added.release();
+  }
+}
+
+function checkSize({ length }: Uint8Array): void {
+  if (length <= limits.numberedBlockBytesMax) return;
+  const message = `a block has at most ${limits.numberedBlockBytesMax} bytes, so that an answer has room for it`;
+  throw new CairnError('too_large', message);
+}

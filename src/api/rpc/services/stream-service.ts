@@ -1,0 +1,149 @@
+// cairn.v1.StreamService: live streams.
+
+import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
+import type { Clock } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import type {
+  ListStreamsRequest,
+  PublishRequest,
+  StreamRecord as RecordMessage,
+  StreamService,
+  SubscribeRequest,
+} from '../../../gen/cairn/v1/stream_service_pb.js';
+import { StreamRecord_Type as Type } from '../../../gen/cairn/v1/stream_service_pb.js';
+import type { LiveStreams } from '../../../names/stream/live-streams.js';
+import type { PlacedRecord } from '../../../names/stream/stream-reader.js';
+import type { StreamRecord } from '../../../names/stream/stream-record.js';
+import type { StreamRow } from '../../../names/stream/stream-rows.js';
+import { shortPageCount } from '../call/page-count.js';
+import { decodePageToken, encodePageToken } from '../call/page-token.js';
+import { untilAborted } from '../call/until-aborted.js';
+
+export interface StreamServiceParts {
+  readonly streams: LiveStreams;
+  readonly clock: Pick<Clock, 'now'>;
+  /** Counts the readers of a stream at other nodes. */
+  readonly readersElsewhere?: ((key: string) => Promise<number>) | undefined;
+}
+
+const listName = 'cairn.v1.StreamService/ListStreams';
+
+export function streamService(parts: StreamServiceParts): ServiceImpl<typeof StreamService> {
+  const { streams, readersElsewhere = async () => 0 } = parts;
+  const statusOf = async (stream: StreamRow) => {
+    const [status, others] = await Promise.all([statusMessage(parts, stream), readersElsewhere(stream.key)]);
+    return { ...status, stats: { ...status.stats, viewerCount: status.stats.viewerCount + others } };
+  };
+  return {
+    publish: (requests, { signal }) => publish(parts, requests, signal),
+    async appendRecords({ streamKey, records, atOffset, ...request }) {
+      const at = atOffset === undefined ? undefined : Number(atOffset);
+      const options = { ...openOptions(request), at };
+      const tail = await streams.append(streamKey, fromMessages(parts, records), options);
+      return { streamId: tail.id, endOffset: BigInt(tail.end) };
+    },
+    subscribe: (request, context) => subscribe(parts, request, context),
+    getStreamStatus: async ({ streamKey }) => statusOf(await streams.find(streamKey)),
+    listStreams: (request) => listStreams(parts, request),
+    async stopStream({ streamKey, waitForBlob }, { signal }) {
+      const stopped = await streams.stop(streamKey);
+      return { status: await statusOf(waitForBlob ? await streams.settled(stopped, signal) : stopped) };
+    },
+    async deleteStream({ streamKey }) {
+      await streams.remove(streamKey);
+      return {};
+    },
+  };
+}
+
+async function* publish(parts: StreamServiceParts, requests: AsyncIterable<PublishRequest>, signal: AbortSignal) {
+  const incoming = untilAborted(requests, signal);
+  const first = await incoming.next();
+  if (first.done) throw new CairnError('failed_precondition', 'the first message must name the stream');
+  const { streamKey, publisherId } = first.value;
+  const publisher = publisherId === '' ? undefined : publisherId;
+  const writer = await parts.streams.publish(streamKey, { ...openOptions(first.value), publisher });
+  const answer = (end: number) => ({ streamId: writer.id, endOffset: BigInt(end) });
+  async function* records() {
+    yield fromMessages(parts, first.value!.records);
+    for await (const request of incoming) yield fromMessages(parts, request.records);
+  }
+  const taking = writer.takeAll(records());
+  try {
+    yield answer(writer.end);
+    for await (const end of writer.ends()) yield answer(end);
+  } finally {
+    writer.close();
+    await incoming.return?.();
+    await taking;
+  }
+}
+
+async function* subscribe(
+  { streams }: StreamServiceParts,
+  { streamKey, streamId, fromOffset }: SubscribeRequest,
+  { signal }: HandlerContext,
+) {
+  const stream = await streams.find(streamKey);
+  if (streamId !== '' && streamId !== stream.id) {
+    throw new CairnError('not_found', `${JSON.stringify(streamKey)} is the key of another stream now`);
+  }
+  const parts = fromOffset === undefined ? await streams.partsFromNow(stream) : [{ start: Number(fromOffset) }];
+  const { start } = parts.at(-1)!;
+  // In one message, so that nobody who is cut off has the place to go on at without the metadata.
+  const latest: PlacedRecord[] = [];
+  for (const part of parts.slice(0, -1)) {
+    for await (const records of streams.records(stream, part, signal)) latest.push(...records);
+  }
+  yield { streamId: stream.id, nextOffset: BigInt(start), records: latest.map(toMessage) };
+  for await (const records of streams.records(stream, { start }, signal)) {
+    const { offset, bytes } = records.at(-1)!;
+    yield { records: records.map(toMessage), nextOffset: BigInt(offset + bytes.length) };
+  }
+}
+
+async function listStreams(parts: StreamServiceParts, { pageSize, pageToken }: ListStreamsRequest) {
+  const { streams } = parts;
+  const limit = shortPageCount(pageSize);
+  const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(listName, pageToken)).toString();
+  // One more than the page has room for shows whether there is another page.
+  const [found, total] = await Promise.all([streams.list({ after, limit: limit + 1 }), streams.count()]);
+  const page = found.slice(0, limit);
+  return {
+    streams: await Promise.all(page.map((stream) => statusMessage(parts, stream))),
+    nextPageToken: found.length > limit ? encodePageToken(listName, Buffer.from(page.at(-1)!.key)) : '',
+    totalCount: BigInt(total),
+  };
+}
+
+async function statusMessage({ streams }: StreamServiceParts, stream: StreamRow) {
+  const { key, id, contentType, startedAt, over, blob } = stream;
+  const { size, nodeId = '', bitRate, readers } = await streams.status(stream);
+  return {
+    ...{ streamKey: key, streamId: id, contentType, isLive: over === undefined, primaryNodeId: nodeId },
+    ...{ startMs: BigInt(startedAt), stopMs: BigInt(over?.at ?? 0) },
+    stats: { bitrate: BigInt(bitRate), viewerCount: readers, totalBytes: BigInt(size) },
+    ...(blob !== undefined && { blake3: blob }),
+  };
+}
+
+function openOptions({ streamId, contentType }: Pick<PublishRequest, 'streamId' | 'contentType'>) {
+  return { id: streamId === '' ? undefined : streamId, contentType };
+}
+
+function fromMessages({ clock }: StreamServiceParts, records: readonly RecordMessage[]): StreamRecord[] {
+  return records.map(({ type, timestampMs, data }) => ({
+    isMetadata: type === Type.METADATA,
+    timestamp: timestampMs === undefined ? clock.now() : Number(timestampMs),
+    bytes: data,
+  }));
+}
+
+function toMessage({ isMetadata, timestamp, bytes, offset }: PlacedRecord) {
+  return {
+    type: isMetadata ? Type.METADATA : Type.DATA,
+    timestampMs: BigInt(timestamp),
+    data: bytes,
+    offset: BigInt(offset),
+  };
+}

@@ -1,0 +1,57 @@
+// WatchKeys: the changes of keys as they happen and, for those who want it, how far the watch is. The metadata remembers its changes
+// for minutes: a client that is cut off after a long silence could not go on behind the last change that it was told of.
+
+import { type Clock, sleep } from '../../../base/clock.js';
+import { limits } from '../../../base/limits.js';
+import type { WatchKeysRequest } from '../../../gen/cairn/v1/meta_service_pb.js';
+import type { KvStore } from '../../../meta/kv.js';
+import { besides } from '../call/merge-streams.js';
+import { eventRuns, fromMetaRange, toMetaEvent } from './meta-messages.js';
+
+export interface WatchKeysParts {
+  readonly kv: Pick<KvStore, 'range' | 'watch'>;
+  readonly clock: Pick<Clock, 'after'>;
+}
+
+/** Fails with `unavailable` when this server is cut off from changes, which the client could not notice. `json`: as it is sent. */
+export async function* watchKeys(
+  { kv, clock }: WatchKeysParts,
+  request: Pick<WatchKeysRequest, 'range' | 'from' | 'withProgress'>,
+  json: boolean,
+  signal: AbortSignal,
+) {
+  const range = fromMetaRange(request.range);
+  // A server that is cut off fails here, before it has answered anything.
+  const present = await kv.range(range, { limit: 1, keysOnly: true });
+  const from = request.from === 0n ? present.revision + 1 : Number(request.from);
+  const ending = new AbortController();
+  const until = AbortSignal.any([signal, ending.signal]);
+  const changes = kv.watch(range, { from, signal: until, endsWhenCutOff: true, tellsProgress: true });
+  let seen = from - 1;
+  let told = seen;
+  try {
+    if (request.withProgress) yield { revision: BigInt(told) };
+    for await (const batch of besides(changes[Symbol.asyncIterator](), pauses(clock, until))) {
+      if (batch === undefined) {
+        if (request.withProgress && seen > told) yield { revision: BigInt(seen) };
+        told = seen;
+        continue;
+      }
+      seen = batch.revision;
+      if (batch.events.length === 0) continue;
+      for (const [run, more] of eventRuns(batch.events, json)) {
+        yield { revision: BigInt(seen), events: run.map(toMetaEvent), more };
+      }
+    }
+  } finally {
+    ending.abort();
+  }
+}
+
+async function* pauses(clock: Pick<Clock, 'after'>, signal: AbortSignal): AsyncGenerator<undefined> {
+  for (;;) {
+    await sleep(clock, limits.watchProgressMilliseconds, signal);
+    if (signal.aborted) return;
+    yield undefined;
+  }
+}

@@ -1,0 +1,33 @@
+// Stores small blobs that were just made, many together.
+
+import type { BlobStore, NamedBlob } from '../base/blob-store.js';
+import type { Digest } from '../base/digest.js';
+import { limits } from '../base/limits.js';
+import { digestBlob } from '../lib/blake3/hasher.js';
+import { storeAll } from './copy-blobs.js';
+
+export class BlobGatherer {
+  readonly #store: Pick<BlobStore, 'writeMany'>;
+  #blobs: NamedBlob[] = [];
+  #bytes = 0;
+
+  constructor(store: Pick<BlobStore, 'writeMany'>) {
+    this.#store = store;
+  }
+
+  /** The bytes must not change any more. They are stored once `finish` has resolved. */
+  async add(bytes: Uint8Array, digest: Digest = digestBlob(bytes)): Promise<Digest> {
+    this.#blobs.push({ digest, bytes });
+    this.#bytes += bytes.length;
+    if (this.#blobs.length === limits.backupBatchCountMax || this.#bytes > limits.batchReadBytesMax)
+      await this.finish();
+    return digest;
+  }
+
+  async finish(): Promise<void> {
+    const blobs = this.#blobs;
+    this.#blobs = [];
+    this.#bytes = 0;
+    if (blobs.length > 0) await storeAll(this.#store, blobs, true);
+  }
+}

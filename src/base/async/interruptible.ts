@@ -1,0 +1,83 @@
+// Reads an async source in such a way that a signal, or a call of `interrupt`, ends the wait for its
+// next piece. A source that never answers then blocks nobody: it is told to return, and not waited for.
+
+import { nextTurn } from '../clock.js';
+import { CairnError } from '../errors.js';
+
+export class Interruptible {
+  readonly #iterator: AsyncIterator<Uint8Array>;
+  #wake: ((outcome: unknown) => void) | undefined;
+  #interrupted: { readonly reason: unknown } | undefined;
+
+  constructor(source: AsyncIterable<Uint8Array>) {
+    this.#iterator = source[Symbol.asyncIterator]();
+  }
+
+  /** Makes the current and every later `next` fail with this reason. Only the first reason counts. */
+  interrupt(reason: unknown): void {
+    this.#interrupted ??= { reason };
+    this.#wake?.(reason);
+  }
+
+  /** Undefined at the end of the source. */
+  next(): Promise<Uint8Array | undefined> {
+    if (this.#interrupted !== undefined) return Promise.reject(this.#interrupted.reason);
+    return new Promise((resolve, reject) => {
+      this.#wake = reject;
+      this.#iterator.next().then((result) => resolve(result.done ? undefined : result.value), reject);
+    });
+  }
+
+  /** Tells the source that it will not be read further. Never waits for it, never fails. */
+  abandon(): void {
+    this.#wake = undefined;
+    try {
+      this.#iterator.return?.()?.then(undefined, () => {});
+    } catch {
+      // The source is no longer read, so this failure does not matter.
+    }
+  }
+}
+
+export function refuseWhenCanceled(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: signal.reason });
+}
+
+/** Lets the event loop run other work, then throws `canceled` if the signal has aborted. Long walks await it between steps. */
+export async function yieldTurn(signal?: AbortSignal): Promise<void> {
+  await new Promise<void>((resolve) => nextTurn(resolve));
+  refuseWhenCanceled(signal);
+}
+
+/** Waits for work that others may wait for, too. Fails with `canceled` when the signal is raised; the work goes on. */
+export async function unlessCanceled<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return work;
+  let cancel = () => {};
+  const canceled = new Promise<never>((_, reject) => {
+    cancel = () => reject(new CairnError('canceled', 'canceled', { cause: signal.reason }));
+    signal.addEventListener('abort', cancel);
+    if (signal.aborted) cancel();
+  });
+  try {
+    return await Promise.race([work, canceled]);
+  } finally {
+    signal.removeEventListener('abort', cancel);
+  }
+}
+
+/** Yields the source's pieces. Fails with `canceled` as soon as the signal is raised, even if the source never answers again. */
+export async function* interruptible(
+  source: AsyncIterable<Uint8Array>,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Uint8Array> {
+  const pieces = new Interruptible(source);
+  const cancel = () => pieces.interrupt(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
+  signal?.addEventListener('abort', cancel);
+  if (signal?.aborted) cancel();
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) yield piece;
+  } finally {
+    signal?.removeEventListener('abort', cancel);
+    pieces.abandon();
+  }
+}

@@ -1,0 +1,229 @@
+// cairn backup: copies all that a running server has to a directory or a bucket, from where `cairn restore` brings it back.
+
+import { hostname } from 'node:os';
+import type { Command } from 'commander';
+import { someOf } from '../../backup/left-out.js';
+import type { BackupPlace } from '../../backup/repository.js';
+import { formatTime } from '../../base/clock.js';
+import { type Digest, formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { KeepRule } from '../../base/keep-rule.js';
+import type { CairnClient } from '../../client/cairn-client.js';
+import type { NamedTree } from '../../names/tree/tree-name-rows.js';
+import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { expandHome } from '../command/expand-home.js';
+import { addKeepRule, type KeepFlags, keepRuleOf } from '../command/keep-options.js';
+import { loadServer } from '../command/load-server.js';
+import { count, formatBytes, formatPath } from '../terminal/format.js';
+import { damagedAt } from './damaged-blobs.js';
+import { readerAt } from './move-blobs.js';
+
+interface BackupFlags extends KeepFlags {
+  readonly list?: boolean;
+  readonly contents?: boolean;
+  readonly check?: boolean;
+  readonly at?: string;
+  readonly acceptRollback?: boolean;
+}
+
+/** Help text for where backups are. */
+export const placeHelp = 'a directory that has nothing else, or s3://BUCKET/FOLDER';
+export const atHelp = 'the number of a backup, or the last one of a day, as 2026-01-05 (default: the newest)';
+
+export function addBackupCommand(program: Command): void {
+  addKeepRule(addSharedOptions(program.command('backup')), 'backup')
+    .description(
+      'copy all that a running server has, as it is now; only what the last backup has not; prints it as --list does',
+    )
+    .argument('<place>', placeHelp, expandHome)
+    .option('--list', 'only print "number<tab>time<tab>bytes<tab>host" for every backup there, the newest first')
+    .option('--contents', 'only print "kind<tab>name" for everything in a backup')
+    .option('--at <which>', `with --contents: ${atHelp}`)
+    .option('--check', 'only read all backups there, and say what is damaged; the next backup repairs what it can')
+    .option('--accept-rollback', 'prune again, although the server has gone back behind one of the backups')
+    .action((place: string, flags: BackupFlags, command: Command) =>
+      runCommand(command, async (context) => {
+        const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
+        if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
+          throw new CairnError(
+            'invalid_argument',
+            'give one of --list, --contents and --check, and --at only with --contents',
+          );
+        }
+        const keepsAll = [keepLast, keepDaily, keepWeekly, keepMonthly].every((kept) => kept === undefined);
+        const rule = keepsAll ? undefined : keepRuleOf(flags);
+        if (check) await checkPlace(context, place);
+        else if (contents) await withPlace(place, false, (opened) => showContents(context, opened, at));
+        else if (list) {
+          await withPlace(place, false, async (opened) => {
+            for await (const each of opened.list()) show(context, each);
+          });
+        } else {
+          const isTrusted = rule === undefined || (await mayPrune(context));
+          const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
+          await backUpWithRoom(context, place, isCurrent ? rule : undefined);
+        }
+      }),
+    );
+}
+
+/** A backup of metadata that has gone back in time must not displace the backups that have the newer names. */
+async function mayPrune({ client, signal, fail }: CommandContext): Promise<boolean> {
+  try {
+    await (await client.retention()).checkMetadata({ signal });
+    return true;
+  } catch (cause) {
+    const code = errorCode(cause);
+    if (code === 'unimplemented') return true;
+    if (code !== 'failed_precondition' && code !== 'corrupt') throw cause;
+    fail(new CairnError(code, `no backup is pruned, since on the server ${(cause as Error).message}`, { cause }));
+    return false;
+  }
+}
+
+/** The same for a server whose whole directory is an old copy. The place remembers that until the operator accepts it. */
+async function isServerCurrent({ client, fail }: CommandContext, place: string, isAccepted: boolean): Promise<boolean> {
+  const { countBackup } = await import('../../backup/backup-count.js');
+  const server = await client.metadata();
+  const newer = await withPlace(place, true, async (opened) => {
+    const [found, marked] = [await countBackup(server, opened), await opened.newerBackup()];
+    const version = isAccepted ? undefined : (marked ?? found);
+    if (version !== marked) await opened.markNewer(version);
+    return version;
+  });
+  if (newer === undefined) return true;
+  const message =
+    `no backup is pruned: the server has gone back in time, and may lack what backup ${newer} has. ` +
+    `Restore what you need with --at ${newer}, and then back up once with --accept-rollback`;
+  fail(new CairnError('failed_precondition', message));
+  return false;
+}
+
+/** In a full place, first deletes what failed runs have left, and then the backups that the rule would remove anyway. */
+async function backUpWithRoom(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
+  const remedies = [
+    { note: 'what failed backups had left was removed', apply: (opened: BackupPlace) => opened.deleteLeftovers() },
+    {
+      note: 'old backups were removed before there was a new one',
+      apply: async (opened: BackupPlace) => (rule === undefined ? 0 : opened.makeRoom(rule)),
+    },
+  ];
+  let applied: string | undefined;
+  for (;;) {
+    try {
+      await withPlace(place, true, async (opened) => {
+        show(context, await backUp(context, opened));
+        if (rule !== undefined) await opened.prune(rule);
+        await opened.finish();
+      });
+      if (applied !== undefined) context.note(`the place is full: ${applied}`);
+      return;
+    } catch (error) {
+      if (errorCode(error) !== 'no_space') throw error;
+      const hasRoom = await withPlace(place, true, async (opened) => {
+        for (let remedy = remedies.shift(); remedy !== undefined; remedy = remedies.shift()) {
+          if ((await remedy.apply(opened)) === 0) continue;
+          applied = remedy.note;
+          return true;
+        }
+        await opened.deleteLeftovers();
+        return false;
+      });
+      if (hasRoom) continue;
+      if (applied !== undefined) context.note(`the place is full: ${applied}`);
+      throw error;
+    }
+  }
+}
+
+async function checkPlace({ signal, startProgress, fail, output, json }: CommandContext, place: string): Promise<void> {
+  const progress = startProgress('checking');
+  const { damaged, errors, usage } = await withPlace(place, false, async (opened) => {
+    await opened.find();
+    return { usage: await opened.store.usage(), ...(await opened.check(signal, progress)) };
+  }).finally(() => progress.stop());
+  for (const error of errors) fail(error);
+  const result = errors.length === 0 ? 'all backups are whole' : 'not all backups are whole';
+  if (json) output.line(JSON.stringify({ ...usage, damaged: damaged.length, whole: errors.length === 0 }));
+  else output.line(`${count(usage.blobs, 'blob', 'blobs')}, ${formatBytes(usage.bytes)}: ${result}`);
+  if (damaged.length === 0 || !place.startsWith('s3://')) return;
+  // A reader of a bucket records nothing, and the next backup must know of the damage.
+  const { verifyBlobs } = await import('../../backup/verify-blobs.js');
+  await withPlace(place, true, ({ store }) => verifyBlobs({ store, signal }, damaged));
+}
+
+async function showContents(
+  { output, json }: CommandContext,
+  place: BackupPlace,
+  at: string | undefined,
+): Promise<void> {
+  const { Moment } = await import('../../backup/snapshot.js');
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  const { view } = await Moment.open(place.store, await place.find(at));
+  for (const kind of dataKinds.all) {
+    for await (const name of kind.list(view)) {
+      output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
+      await output.room();
+    }
+  }
+}
+
+/** `isWritten`: see `openPlace`. */
+export async function withPlace<T>(
+  place: string,
+  isWritten: boolean,
+  work: (opened: BackupPlace) => Promise<T>,
+): Promise<T> {
+  const { openPlace } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
+  const opened = await openPlace(place, isWritten);
+  try {
+    return await work(opened);
+  } finally {
+    await opened.close();
+  }
+}
+
+async function backUp({ client, clock, signal, startProgress, fail, note }: CommandContext, place: BackupPlace) {
+  const { takeBackup } = await import('../../backup/take-backup.js');
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  const { verifyBlobs } = await import('../../backup/verify-blobs.js');
+  const progress = startProgress('copying');
+  try {
+    const source = await sourceOf(client, signal);
+    const damaged = await place.verifySome(signal);
+    const taken = await takeBackup({
+      ...{ source, place, kinds: dataKinds, clock, host: hostname(), signal, progress },
+      onLoss: fail,
+    });
+    const left = await verifyBlobs({ store: place.store, signal }, damaged);
+    const repaired = damaged.length - left.length;
+    if (repaired > 0) note(`${count(repaired, 'blob was', 'blobs were')} damaged in the place, and copied again`);
+    // Those that the new backup needs and lacks were reported as losses. These are there, and cannot be read.
+    const stats = await place.store.stat(left.map(({ hash }) => hash));
+    const unreadable = left.filter((_, index) => stats[index] !== undefined).map(({ hash }) => formatHash(hash));
+    if (unreadable.length > 0) fail(new CairnError('corrupt', `the place cannot read ${someOf(unreadable)}`));
+    else if (left.length > 0)
+      note(`${count(left.length, 'blob', 'blobs')} of older backups cannot be repaired: see --check`);
+    return taken;
+  } finally {
+    progress.stop();
+  }
+}
+
+async function sourceOf(client: CairnClient, signal: AbortSignal) {
+  const retention = await client.retention();
+  return {
+    ...readerAt(client, signal),
+    kv: await client.metadata({ withAccounts: true }),
+    notes: () => retention.notes({ signal }),
+    list: ({ partsOnly }: { readonly partsOnly: boolean }) => client.list({ partsOnly, signal }),
+    damaged: (vanished: readonly Digest[]) => damagedAt(client, signal, vanished),
+    holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
+  };
+}
+
+function show({ output, json }: CommandContext, { version, storedAt, fileBytes, host }: NamedTree): void {
+  const time = formatTime(storedAt);
+  if (json) output.line(JSON.stringify({ number: version, time, bytes: fileBytes, host }));
+  else output.line([version, time, fileBytes, formatPath(host)].join('\t'));
+}

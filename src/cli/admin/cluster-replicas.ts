@@ -1,0 +1,189 @@
+// cairn cluster drain, forget, replace, mend and accept-loss: what becomes of the replicas of a node that goes. What operators say of those that are gone for good
+// is written into the metadata from here, so any server does that can reach it.
+
+import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { sleep } from '../../base/clock.js';
+import { formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { systemRandom } from '../../base/random.js';
+import { FileClient } from '../../client/files/file-client.js';
+import { Nodes, noNode } from '../../cluster/nodes.js';
+import { settingsIn } from '../../cluster/settings.js';
+import { parseChunkId } from '../../format/chunk/chunk.js';
+import { untilCommitted } from '../../meta/commit-retry.js';
+import { FollowedRows } from '../../meta/followed-rows.js';
+import type { KvStore } from '../../meta/kv.js';
+import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
+import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
+import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
+import { acceptLoss, type LostCopiesParts, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import { loseStore } from '../../store/replicated/placement/lost-store.js';
+import { possibleCopies } from '../../store/replicated/placement/placement-target.js';
+import type { CommandContext } from '../command/command-context.js';
+import { blobsOf } from '../command/digest-argument.js';
+import { count, formatBytes } from '../terminal/format.js';
+
+interface Copies {
+  readonly kv: KvStore;
+  readonly parts: LostCopiesParts;
+  readonly nodes: Nodes;
+  readonly rows: FollowedRows;
+}
+
+async function withCopies({ client, clock }: CommandContext, work: (copies: Copies) => Promise<void>): Promise<void> {
+  const kv = await client.metadata();
+  const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
+  const nodes = new Nodes({ kv, rows, clock, random: systemRandom });
+  const map = new FollowedMap({ self: '', rows, nodes });
+  try {
+    await work({ kv, parts: { kv, map, clock, random: systemRandom }, nodes, rows });
+  } finally {
+    map.close();
+    nodes.close();
+    await rows.close();
+  }
+}
+
+/** Says how far the drain of a node is. With `wait` it returns when the node is empty, and fails when the drain cannot finish. */
+export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
+  const { clock, signal, note } = context;
+  await withCopies(context, async ({ parts: { map }, nodes, rows }) => {
+    for (let told: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
+      refuseWhenCanceled(signal);
+      const node = nodes.find(nodeId);
+      if (node === undefined) throw noNode(nodeId);
+      if (!rows.isCurrent) throw new CairnError('unavailable', 'the metadata cannot be reached: the drain continues');
+      if (node.state !== 'draining') throw new CairnError('conflict', `the drain of ${nodeId} was cancelled`);
+      const replicas = settingsIn(rows)?.replicas;
+      const { partitionsLeft, waitsBecause } =
+        replicas === undefined || map.placementRevision === 0
+          ? { partitionsLeft: 1, waitsBecause: 'this server shares its blobs with no other node' }
+          : drainProgress(node, { placement: map.placement, nodes: dataNodes(nodes.list(), clock.now()), replicas });
+      const fields = { nodeId, partitionsLeft, waitsBecause };
+      if (partitionsLeft === 0) return note(`${nodeId} is empty, and can be stopped`, fields);
+      if (waitsBecause !== undefined) {
+        const message = `the drain of ${nodeId} waits: ${waitsBecause}`;
+        if (wait) throw new CairnError('failed_precondition', message);
+        return note(message, fields);
+      }
+      const left = `${nodeId} has ${count(partitionsLeft, 'partition', 'partitions')} left to hand off`;
+      if (!wait) return note(`${left}: \`cairn cluster drain ${nodeId} on --wait\` returns when it is empty`, fields);
+      if (told !== partitionsLeft) note(left, fields);
+      told = partitionsLeft;
+    }
+  });
+}
+
+/** `failed_precondition` while the node is online, or has blobs that no other node has. */
+export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
+  await withCopies(context, async (copies) => {
+    const { parts, nodes } = copies;
+    refuseOnline(nodes, nodeId);
+    const isKnown = (name: string) => nodes.find(name) !== undefined;
+    const lostWithout = lostGroups(parts, (name) => name !== nodeId && isKnown(name));
+    if (parts.map.placementRevision > 0 && lostWithout.length > lostGroups(parts, isKnown).length) {
+      throw new CairnError(
+        'failed_precondition',
+        `${nodeId} may have the last replicas of some blobs: start it and drain it, or run \`cairn cluster replace ${nodeId}\` if it is lost`,
+      );
+    }
+    await (await context.client.cluster()).forget(nodeId);
+    warnOfFewerReplicas(context, copies, nodeId);
+  });
+}
+
+function refuseOnline(nodes: Nodes, nodeId: string): void {
+  const node = nodes.find(nodeId);
+  if (node === undefined) throw noNode(nodeId);
+  if (!node.isOnline) return;
+  throw new CairnError('failed_precondition', `${nodeId} is online: stop it first, or wait until it counts as offline`);
+}
+
+/** Warns if too few nodes are left to take over the replicas of the one that was removed. */
+function warnOfFewerReplicas({ clock, note }: CommandContext, { parts, nodes, rows }: Copies, removed: string): void {
+  const wanted = settingsIn(rows)?.replicas;
+  if (wanted === undefined || parts.map.placementRevision === 0) return;
+  const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
+  const replicas = possibleCopies({ nodes: others, copies: wanted });
+  if (replicas >= wanted) return;
+  note(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
+}
+
+/** May be repeated after a failure. `failed_precondition` while the node is there. */
+export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
+  await withCopies(context, async (copies) => {
+    const { kv, parts, nodes } = copies;
+    refuseOnline(nodes, nodeId);
+    const members = await context.client.members();
+    await untilCommitted(parts, async () => {
+      try {
+        await members.remove(nodeId);
+      } catch (error) {
+        const code = errorCode(error);
+        // Members change one after the other.
+        if (code === 'conflict') return undefined;
+        // It is no member any more, or there is no group of members.
+        if (code !== 'not_found' && code !== 'unimplemented') throw error;
+      }
+      return true;
+    });
+    await loseStore(kv, nodeId);
+    await nodes.remove(nodeId);
+    warnOfFewerReplicas(context, copies, nodeId);
+  });
+}
+
+/** What is lost is named, and sets the exit code. */
+export async function mendBlobs(context: CommandContext, digests: readonly string[]): Promise<void> {
+  const { connection, signal, output, json } = context;
+  const blobs = await blobsOf(context, digests, (error, fields) => context.fail(error, fields));
+  const client = new FileClient({ addresses: connection.urls, ...connection.options });
+  const sum = { whole: 0, mendedCopies: 0 };
+  try {
+    for (let start = 0; start < blobs.length; start += limits.recoveryChunksCountMax) {
+      const some = blobs.slice(start, start + limits.recoveryChunksCountMax);
+      const outcome = await client.recoverChunks(some, signal);
+      sum.whole += outcome.verified_chunks;
+      sum.mendedCopies += outcome.mended_copies;
+      for (const id of outcome.lost_chunks) {
+        const digest = formatHash(parseChunkId(id));
+        context.fail(new CairnError('corrupt', `no whole copy is left of ${digest}`), { digest });
+      }
+    }
+  } finally {
+    client.close();
+  }
+  const mended = `${count(sum.mendedCopies, 'copy was', 'copies were')} made again`;
+  output.line(json ? JSON.stringify(sum) : `${count(sum.whole, 'blob is', 'blobs are')} whole; ${mended}`);
+}
+
+/** Without `yes` it only says how much is lost, as an error. */
+export async function acceptLosses(context: CommandContext, yes: boolean): Promise<void> {
+  const { output, json, clock } = context;
+  await withCopies(context, async ({ parts, nodes }) => {
+    const isKnown = (nodeId: string) => nodes.find(nodeId) !== undefined;
+    const lost = lostGroups(parts, isKnown).length;
+    const { groups } = parts.map.placement;
+    const each = await meanGroup(context, parts);
+    const [blobs, bytes] = [Math.round(lost * each.blobs), Math.round(lost * each.bytes)];
+    const loss = `${lost} of ${groups.length} groups, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
+    if (lost > 0 && !yes) {
+      const message = `too many nodes are gone for good that had these: ${loss}; --yes goes on with what others have of them`;
+      throw new CairnError('failed_precondition', message);
+    }
+    await acceptLoss(parts, isKnown, dataNodes(nodes.list(), clock.now()));
+    if (json) output.line(JSON.stringify({ groups: groups.length, lostGroups: lost, blobs, bytes }));
+    else output.line(lost === 0 ? 'nothing is lost for good' : `given up: what nobody has of ${loss}`);
+  });
+}
+
+/** What a group has, judging by the nodes that are there. */
+async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostCopiesParts, 'map'>) {
+  const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
+  const names = new Set(nodes.map(({ nodeId }) => nodeId));
+  const kept = map.placement.groups.flatMap(({ replicas }) => replicas).filter((nodeId) => names.has(nodeId)).length;
+  const sum = (of: 'blobCount' | 'usedBytes') =>
+    nodes.reduce((total, { heartbeat }) => total + (heartbeat?.stats[of] ?? 0), 0);
+  return { blobs: sum('blobCount') / Math.max(1, kept), bytes: sum('usedBytes') / Math.max(1, kept) };
+}

@@ -1,0 +1,73 @@
+// cairn fsck: checks all that a stopped store has on its disk, or a bucket.
+
+import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import type { ServerConfig } from '../../server/config/config.js';
+import type { Finding } from '../../server/offline/fsck/finding.js';
+import { loadServer } from '../command/load-server.js';
+import { addBucketFlags, bucketConfigOf } from '../serve/bucket-flags.js';
+import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
+import { count, formatBytes } from '../terminal/format.js';
+import { standardOutput } from '../terminal/open-output.js';
+import { Output } from '../terminal/output.js';
+import { startProgress } from '../terminal/progress.js';
+
+interface FsckFlags {
+  readonly data: string;
+  readonly repair?: boolean;
+  readonly cutMetadata?: boolean;
+  readonly json?: boolean;
+}
+
+export function addFsckCommand(program: Command): void {
+  const command = program
+    .command('fsck')
+    .description(
+      'read all that a stopped store has on its disk, or an object store, and say what is damaged; changes nothing',
+    )
+    .requiredOption('--data <directory>', 'where the blobs are kept; with --store, a directory that no server uses now')
+    .option('--repair', 'rebuild the index and the saved table if they are damaged; set damaged blobs aside')
+    .option('--cut-metadata', 'drop the first damaged change of names and accounts, and all later ones')
+    .option('--json', 'one JSON object a line instead of text')
+    .action((_flags: object, fsck: Command) => runFsck(fsck.optsWithGlobals<FsckFlags>(), bucketConfigOf(fsck)));
+  addBucketFlags(command);
+}
+
+async function runFsck(flags: FsckFlags, config: ServerConfig | undefined): Promise<void> {
+  const { data, repair = false, cutMetadata = false, json = false } = flags;
+  const output = new Output(standardOutput(), () => process.exit(exitCodes.outputClosed));
+  const progress = startProgress('checking', { clock: systemClock, output, stream: process.stderr });
+  let [wrong, mended] = [0, 0];
+  const onFinding = ({ isDerived, ...finding }: Finding) => {
+    const isMended = repair && isDerived === true;
+    wrong++;
+    if (isMended) mended++;
+    const { where, what, advice } = finding;
+    output.line(json ? JSON.stringify(finding) : `${where}: ${what}; ${isMended ? 'it is made anew' : advice}`);
+  };
+  try {
+    // Loaded here, because most commands do not need it.
+    const { fsck } = await loadServer(() => import('../../server/offline/fsck/fsck.js'));
+    const { fsckBucket } = await import('../../server/offline/fsck/fsck-bucket.js');
+    const options = { data, repair, cutMetadata, onFinding, progress };
+    const { blobs, bytes } = await (config === undefined ? fsck(options) : fsckBucket(config, options));
+    progress.stop();
+    const found = wrong === 0 ? 'all is well' : `${count(wrong, 'thing is', 'things are')} wrong`;
+    const left = mended === 0 ? '' : `, of which ${mended} ${mended === 1 ? 'was' : 'were'} mended`;
+    output.line(
+      json
+        ? JSON.stringify({ blobs, bytes, wrong, mended })
+        : `${count(blobs, 'blob', 'blobs')}, ${formatBytes(bytes)}: ${found}${left}`,
+    );
+    await output.flush();
+    process.exitCode = wrong > mended ? exitCodes.unwell : exitCodes.ok;
+  } catch (error) {
+    progress.stop();
+    if (!(error instanceof CairnError)) throw error;
+    const { code, message } = error;
+    process.stderr.write(json ? `${JSON.stringify({ error: { code, message } })}\n` : `cairn: ${message}\n`);
+    // What was not found is a directory, not a blob.
+    process.exitCode = code === 'not_found' ? exitCodes.failed : exitCodeFor(error);
+  }
+}

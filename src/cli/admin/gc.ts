@@ -1,0 +1,40 @@
+// cairn gc: deletes chunks and manifests that no file needs any more, which the server does by itself, too.
+
+import type { Command } from 'commander';
+import type { CollectedParts } from '../../client/services/retention-client.js';
+import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { formatBytes } from '../terminal/format.js';
+
+interface GcFlags {
+  readonly trustMetadata?: boolean;
+  readonly evictUnclassified?: boolean;
+}
+
+export function addGcCommand(program: Command): void {
+  addSharedOptions(program.command('gc'))
+    .description(
+      'delete now the chunks and named-tree data that nothing needs any more; the server does it by itself, slowly',
+    )
+    .option(
+      '--trust-metadata',
+      'also when the metadata was restored or replaced: deletes the data of all files and trees that it does not name',
+    )
+    .option(
+      '--evict-unclassified',
+      'let a cache evict what 0.2.0 stored under a SHA-256, also git-lfs objects not pushed since',
+    )
+    .action((flags: GcFlags, command: Command) => runCommand(command, (context) => gc(context, flags)));
+}
+
+async function gc(
+  { client, signal, json, output }: CommandContext,
+  { trustMetadata, evictUnclassified }: GcFlags,
+): Promise<void> {
+  let collected: CollectedParts = { blobs: 0, bytes: 0 };
+  for await (const step of (await client.retention()).collect({ trustMetadata, evictUnclassified, signal }))
+    collected = step;
+  const { blobs, bytes } = collected;
+  output.line(
+    json ? JSON.stringify(collected) : `deleted ${blobs} ${blobs === 1 ? 'blob' : 'blobs'}, ${formatBytes(bytes)}`,
+  );
+}

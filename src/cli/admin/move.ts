@@ -1,0 +1,132 @@
+// cairn move: takes all that one server has to another, which may keep it elsewhere: in an object store, or on a disk again. The first one
+// goes on while its blobs are copied. Then it takes nothing new, the rest follows with all names, and everything is checked.
+
+import type { Command } from 'commander';
+import type { Copied } from '../../backup/copy-blobs.js';
+import { findLeftOut, someOf } from '../../backup/left-out.js';
+import { formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { CairnClient } from '../../client/cairn-client.js';
+import { connect } from '../../client/connect.js';
+import type { ServerNode } from '../../client/services/cluster-client.js';
+import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { connection } from '../command/connection.js';
+import { viewOf } from '../server-view.js';
+import { count, formatBytes } from '../terminal/format.js';
+import { copyNames, hasOwnNames } from './meta-transfer.js';
+import { checkCopies, findUnmoved, moveBlobs, moveNotes } from './move-blobs.js';
+
+interface MoveFlags {
+  readonly toToken?: string;
+  readonly replace?: boolean;
+  readonly withoutAccounts?: boolean;
+}
+
+export function addMoveCommand(program: Command): void {
+  addSharedOptions(program.command('move'))
+    .description(
+      'take all blobs and names to another server, such as one before an object store, while this one goes on; can be repeated',
+    )
+    .argument('<server>', 'address of the other server')
+    .option('--replace', 'drop the names that the other server has of its own')
+    .option('--without-accounts', 'do not fail for accounts that the other server lacks: it keeps its own')
+    .option('--to-token <token>', 'present this token to the other server')
+    .action((server: string, flags: MoveFlags, command: Command) =>
+      runCommand(command, (context) => move(context, server, flags)),
+    );
+}
+
+async function move(context: CommandContext, server: string, flags: MoveFlags): Promise<void> {
+  const { toToken, replace = false, withoutAccounts = false } = flags;
+  const { client, signal, output, json } = context;
+  const { url, urls, options } = await connection({ server, ...(toToken !== undefined && { token: toToken }) });
+  const to = connect(urls, options);
+  try {
+    await refuseSame(client, to, signal);
+    const [names, newNames] = await Promise.all([client.metadata(), to.metadata()]);
+    const refuseOwnNames = async () => {
+      if (replace || !(await hasOwnNames(newNames, names))) return;
+      throw new CairnError(
+        'failed_precondition',
+        `${url} has names that are not those of this server: --replace drops them`,
+      );
+    };
+    await refuseOwnNames();
+    // The other server needs none of the parts before it has the names.
+    const release = await (await to.retention()).holdParts({ signal });
+    // The second time there is only what has come during the first.
+    let copied = sum(await copy(context, to), await copy(context, to));
+    await moveNotes(client, to, signal);
+    // Somebody may have begun to use the other server meanwhile.
+    await refuseOwnNames();
+    await withoutWrites(context, async () => {
+      copied = sum(copied, await copy(context, to));
+      await moveNotes(client, to, signal);
+      let changed = 0;
+      // Names may change until all clients have gone to the other server.
+      for (let more = 1; more > 0; changed += more) more = await copyNames(names, newNames, signal);
+      const checked = await checkCopies(client, to, signal);
+      const leftOut = await findMissing(context, to, withoutAccounts);
+      release();
+      for (const error of leftOut) context.fail(error);
+      const has = leftOut.length === 0 ? 'everything' : 'everything else';
+      if (json) output.line(JSON.stringify({ ...copied, checked, names: changed }));
+      else {
+        output.line(`${count(copied.blobs, 'blob', 'blobs')} copied, ${formatBytes(copied.bytes)}; ${checked} checked`);
+        output.line(`${url} has ${has}: restart it, and send all clients there. The old server takes nothing new`);
+      }
+    });
+  } finally {
+    to.close();
+  }
+}
+
+/** What the other server cannot be given. */
+async function findMissing({ client, signal }: CommandContext, to: CairnClient, withoutAccounts: boolean) {
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  const errors = withoutAccounts
+    ? []
+    : await findLeftOut(dataKinds, await viewOf(client, signal), await viewOf(to, signal));
+  const damaged = (await findUnmoved(client, to, signal)).map(({ hash }) => formatHash(hash));
+  if (damaged.length > 0) errors.push(new CairnError('corrupt', `damaged here, and so not moved: ${someOf(damaged)}`));
+  return errors;
+}
+
+async function refuseSame(client: CairnClient, to: CairnClient, signal: AbortSignal): Promise<void> {
+  const [from, other] = await Promise.all([client, to].map(async (each) => (await each.cluster()).info(signal)));
+  if (from!.clusterName !== other!.clusterName) return;
+  throw new CairnError('invalid_argument', 'both addresses are of the same servers');
+}
+
+async function copy(context: CommandContext, to: CairnClient): Promise<Copied> {
+  const progress = context.startProgress('copying');
+  try {
+    return await moveBlobs(context.client, to, { signal: context.signal, progress });
+  } finally {
+    progress.stop();
+  }
+}
+
+const sum = (a: Copied, b: Copied): Copied => ({ blobs: a.blobs + b.blobs, bytes: a.bytes + b.bytes });
+
+/** Has no node take anything new from the beginning of the work on. If that fails, all nodes go on as before. */
+async function withoutWrites({ client, signal, fail }: CommandContext, work: () => Promise<void>): Promise<void> {
+  const cluster = await client.cluster();
+  const ordered: ServerNode[] = [];
+  try {
+    for (const node of await cluster.nodes({}, signal)) {
+      if (node.status === 'maintenance') continue;
+      ordered.push(node);
+      await cluster.order(node.nodeId, 'maintenance');
+    }
+    await work();
+  } catch (error) {
+    for (const { nodeId, status } of ordered) {
+      await cluster.order(nodeId, status === 'draining' ? 'draining' : 'online').catch((cause: unknown) => {
+        const advice = `as soon as it can be reached, say "cairn cluster maintenance ${nodeId} off"`;
+        fail(new CairnError('unavailable', `${nodeId} still takes nothing new: ${advice}`, { cause }));
+      });
+    }
+    throw error;
+  }
+}

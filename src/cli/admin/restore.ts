@@ -1,0 +1,205 @@
+// cairn restore: brings back what `cairn backup` has copied: everything, into an empty data directory or an empty running server, or
+// single names into a server that has others.
+
+import { hostname } from 'node:os';
+import type { Command } from 'commander';
+import type { BackupPlace } from '../../backup/repository.js';
+import type { RestoreTarget } from '../../backup/restore-all.js';
+import type { Moment } from '../../backup/snapshot.js';
+import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { Note } from '../../base/key-record-store.js';
+import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { expandHome } from '../command/expand-home.js';
+import { loadServer } from '../command/load-server.js';
+import { viewOf } from '../server-view.js';
+import { formatPath } from '../terminal/format.js';
+import { atHelp, placeHelp, withPlace } from './backup.js';
+
+interface RestoreFlags {
+  readonly data?: string;
+  readonly at?: string;
+  readonly withoutAccounts?: boolean;
+}
+
+export function addRestoreCommand(program: Command): void {
+  addSharedOptions(program.command('restore'))
+    .description(
+      'bring back what a backup has: everything, into an empty data directory or an empty server; or single items',
+    )
+    .argument('<place>', placeHelp, expandHome)
+    .argument(
+      '[name...]',
+      'what the running server gets: a tree or a file, also as docs@3; a digest; or KIND:NAME as `backup --contents` lists it, as in pin:release',
+    )
+    .option(
+      '--data <directory>',
+      'make this the data directory of a server that is to start; without it, one that runs gets all',
+    )
+    .option('--at <which>', atHelp)
+    .option('--without-accounts', 'do not fail for accounts that a running server lacks: it keeps its own')
+    .action((place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags, command: Command) =>
+      runCommand(command, async (context) => {
+        if (data !== undefined && names.length > 0) {
+          throw new CairnError('invalid_argument', 'single names go to a running server: leave out --data');
+        }
+        const { Moment } = await import('../../backup/snapshot.js');
+        await withPlace(place, false, async (opened) => {
+          const moment = await Moment.open(opened.store, await opened.find(at));
+          if (names.length > 0) await restoreNames(context, opened, moment, names);
+          else if (data !== undefined)
+            await intoDirectory(data, (to) => restoreEverything(context, opened, moment, to));
+          else {
+            await intoServer(context, (to) => restoreEverything(context, opened, moment, to));
+            if (!withoutAccounts) await reportLeftOut(context, moment);
+          }
+        });
+      }),
+    );
+}
+
+async function restoreEverything(
+  { signal, startProgress, fail }: CommandContext,
+  { store }: BackupPlace,
+  moment: Moment,
+  to: RestoreTarget,
+): Promise<void> {
+  const { restoreAll } = await import('../../backup/restore-all.js');
+  const { dataKinds: kinds } = await import('../../server/data-kinds.js');
+  const progress = startProgress('restoring');
+  const losses = await restoreAll({ moment, kinds, from: store, to, signal, progress }).finally(() => progress.stop());
+  for (const loss of losses) fail(loss);
+}
+
+async function reportLeftOut({ client, signal, fail }: CommandContext, moment: Moment): Promise<void> {
+  const { findLeftOut } = await import('../../backup/left-out.js');
+  const { dataKinds } = await import('../../server/data-kinds.js');
+  for (const error of await findLeftOut(dataKinds, moment.view, await viewOf(client, signal))) fail(error);
+}
+
+async function intoDirectory(data: string, work: (to: RestoreTarget) => Promise<void>): Promise<void> {
+  const { openStopped, trustMetadata } = await loadServer(
+    () => import('../../server/offline/backup/open-repository.js'),
+  );
+  const { beginRestore, finishRestore } = await import('../../server/open/unfinished-restore.js');
+  const { close, ...stores } = await openStopped(data);
+  try {
+    await work({ ...stores, isRunning: false, onBegin: () => beginRestore(data) });
+    await trustMetadata(data, stores.kv);
+    await finishRestore(data);
+  } finally {
+    await close();
+  }
+}
+
+/** Parts stay until the names are there that need them. */
+async function intoServer<T>(
+  { client, signal, fail }: CommandContext,
+  work: (to: RestoreTarget) => Promise<T>,
+): Promise<T> {
+  const { RemoteStore } = await import('../../client/remote-store.js');
+  const retention = await client.retention();
+  let takesNotes = true;
+  const write = async (notes: readonly Note[]) => {
+    const named = notes.map(({ key, bytes }) => ({ key, value: bytes }));
+    try {
+      if (takesNotes) await retention.writeNotes(named, { signal });
+    } catch (cause) {
+      if (errorCode(cause) !== 'unimplemented') throw cause;
+      takesNotes = false;
+      const message = 'git-lfs objects and keys of build tools are left out: upgrade the server, and restore again';
+      fail(new CairnError('unimplemented', message, { cause }));
+    }
+  };
+  const release = await retention.holdParts({ signal });
+  try {
+    const store = new RemoteStore({ client, durability: 'disk' });
+    return await work({ store, kv: await client.metadata(), notes: { write }, isRunning: true });
+  } finally {
+    release();
+  }
+}
+
+async function restoreNames(
+  context: CommandContext,
+  { store }: BackupPlace,
+  moment: Moment,
+  names: readonly string[],
+): Promise<void> {
+  const { clock, signal, output, json, fail, startProgress } = context;
+  const { findFile, findTree } = await import('../../backup/restore-name.js');
+  const { copyBlobs, readerOf } = await import('../../backup/copy-blobs.js');
+  const show = (kind: 'tree' | 'file', name: string, version: number) =>
+    output.line(json ? JSON.stringify({ kind, name, version }) : [kind, formatPath(name), version].join('\t'));
+  const find = async (text: string, only?: string) => ({
+    tree: only === 'file' ? undefined : await findTree(store, moment, text),
+    file: only === 'tree' ? undefined : await findFile(store, moment, text, clock),
+  });
+  for (const text of names) {
+    const plain = await find(text);
+    const [, kind, name] = /^(file|tree):(.+)$/s.exec(text) ?? [];
+    const { tree, file } = name === undefined || plain.tree || plain.file ? plain : await find(name, kind);
+    if (tree === undefined && file === undefined) {
+      await restoreOther(context, store, moment, text).catch((error: unknown) => {
+        if (!(error instanceof CairnError) || signal.aborted) throw error;
+        fail(new CairnError(error.code, `${JSON.stringify(text)}: ${error.message}`, { cause: error }), { name: text });
+      });
+    }
+    if (tree !== undefined) {
+      const progress = startProgress(formatPath(tree.name));
+      await intoServer(context, async (to) => {
+        const onLost = ({ hash }: Digest) =>
+          fail(new CairnError('corrupt', `${formatHash(hash)} is damaged in the backup, or missing`));
+        const copy = { from: readerOf(store), to: to.store, part: true, signal, progress, onLost } as const;
+        await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
+        const trees = await context.client.namedTrees();
+        const { version } = await trees.set(tree.name, tree.tree, { host: hostname(), signal });
+        show('tree', tree.name, version);
+      });
+    }
+    if (file !== undefined) {
+      const { urls, options } = context.connection;
+      const { FileClient } = await import('../../client/files/file-client.js');
+      const files = new FileClient({ addresses: urls, ...options });
+      try {
+        const { size, contentType } = file;
+        const { version } = await files.uploadStream(file.name, size, file.pieces(), { contentType, signal });
+        show('file', file.name, version);
+      } finally {
+        files.close();
+      }
+    }
+  }
+}
+
+/** Restores a blob by its digest, or KIND:NAME. */
+async function restoreOther(
+  context: CommandContext,
+  from: BackupPlace['store'],
+  moment: Moment,
+  text: string,
+): Promise<void> {
+  const { client, signal, output, json, startProgress } = context;
+  const { restoreItem } = await import('../../backup/restore-item.js');
+  const { dataKinds: kinds } = await import('../../server/data-kinds.js');
+  const named = kinds.all.find(({ name }) => text.startsWith(`${name}:`));
+  const kind = named ?? kinds.all.find(({ name }) => name === 'blob')!;
+  const name = named === undefined ? text : text.slice(named.name.length + 1);
+  if (kind.select === undefined && kind.name !== 'file' && kind.name !== 'tree') {
+    throw new CairnError('invalid_argument', `a single ${kind.name} cannot be restored: restore everything`);
+  }
+  const selection = await kind.select?.(moment.view, name);
+  const isNeeded = async (blob: BlobHash) =>
+    (await (await client.retention()).explain(blob, { signal })).neededBy !== '';
+  const progress = startProgress(formatPath(name));
+  const restore = async () =>
+    selection !== undefined &&
+    intoServer(context, (to) => restoreItem({ moment, kinds, from, to, signal, progress, isNeeded }, selection));
+  if (!(await restore().finally(() => progress.stop()))) {
+    throw new CairnError(
+      'not_found',
+      'the backup has nothing of that name: `cairn backup PLACE --contents` lists what it has',
+    );
+  }
+  output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
+}

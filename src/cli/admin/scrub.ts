@@ -1,0 +1,91 @@
+// cairn scrub: what the server's look at old blobs has found, or one at all of them now.
+
+import type { Command } from 'commander';
+import { formatTime } from '../../base/clock.js';
+import { formatHash } from '../../base/digest.js';
+import type { DamagedBlob, ScrubClient, ScrubState } from '../../client/services/scrub-client.js';
+import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { exitCodes } from '../terminal/exit-codes.js';
+import { count } from '../terminal/format.js';
+
+interface ScrubFlags {
+  readonly now?: boolean;
+}
+
+export function addScrubCommand(program: Command): void {
+  addSharedOptions(program.command('scrub'))
+    .description(
+      'say since when all blobs of one server have been checked, and which are damaged; the server reads old ones by itself',
+    )
+    .option('--now', 'have all blobs read and checked now, as fast as the disk can')
+    .action((flags: ScrubFlags, command: Command) => runCommand(command, (context) => scrub(context, flags)));
+}
+
+async function scrub(context: CommandContext, { now = false }: ScrubFlags): Promise<void> {
+  const { client, signal, json, output, endWith } = context;
+  const scrub = await client.scrub();
+  if (now) await checkAll(context, scrub);
+  const found: DamagedBlob[] = [];
+  for await (const blob of scrub.damaged({ signal })) {
+    if (!json) output.line(describe(blob));
+    found.push(blob);
+  }
+  const state = await scrub.state({ signal });
+  if (json) output.line(JSON.stringify(toJson(state, found)));
+  else for (const line of toLines(state)) output.line(line);
+  if (state.damaged + state.unreadable > 0) endWith(exitCodes.unwell);
+}
+
+async function checkAll({ signal, startProgress }: CommandContext, scrub: ScrubClient): Promise<void> {
+  const progress = startProgress('checking');
+  try {
+    let done = 0;
+    let expected = 0;
+    for await (const { bytes, totalBytes } of scrub.checkAll({ signal })) {
+      progress.expect(totalBytes - expected);
+      expected = totalBytes;
+      progress.advance(bytes - done);
+      done = bytes;
+    }
+  } finally {
+    progress.stop();
+  }
+}
+
+function describe({ digest, damaged, neededBy }: DamagedBlob): string {
+  const ranges = damaged.map(({ start, end }) => `${start}-${end - 1}`).join(', ');
+  const what = ranges === '' ? 'its bytes are not those of its name' : `damaged at bytes ${ranges} of ${digest.size}`;
+  return `${formatHash(digest.hash)} ${what}; ${neededBy === undefined ? 'nothing needs it' : `needed by ${neededBy}`}`;
+}
+
+function toLines({ checkedSince, checkedPercent, damaged, unreadable }: ScrubState): string[] {
+  const lines = [
+    checkedSince === undefined
+      ? `${checkedPercent} % of the store has been checked so far`
+      : `all blobs have been checked since ${formatTime(checkedSince)}`,
+  ];
+  if (damaged > 0) {
+    lines.push(`${count(damaged, 'blob is', 'blobs are')} damaged on this server`);
+    lines.push(
+      'a cluster repairs that from other replicas; otherwise store the bytes again, or run: cairn restore PLACE DIGEST',
+    );
+  }
+  if (unreadable > 0) {
+    lines.push(`${count(unreadable, 'blob', 'blobs')} could not be read: the server's log says which, and why`);
+  }
+  return damaged + unreadable > 0 ? lines : [...lines, 'nothing is damaged'];
+}
+
+function toJson({ checkedSince, ...state }: ScrubState, found: readonly DamagedBlob[]): object {
+  return {
+    checkedSince: checkedSince && formatTime(checkedSince),
+    checkedPercent: state.checkedPercent,
+    unreadable: state.unreadable,
+    damaged: found.map(({ digest, damaged, neededBy }) => ({
+      digest: formatHash(digest.hash),
+      size: digest.size,
+      ranges: damaged.map(({ start, end }) => `${start}:${end - start}`),
+      neededBy,
+    })),
+  };
+}

@@ -1,0 +1,98 @@
+// A server on this machine that can be killed and started again, at the same address and with the data it had: for tests and demos.
+
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { sleep, systemClock } from '../../base/clock.js';
+
+export interface LocalProcess {
+  readonly url: string;
+  /** Resolves when it serves. */
+  start(): Promise<void>;
+  /** Ends the process at once, without a shutdown. */
+  kill(): Promise<void>;
+  /** Stops the process without ending it, until `thaw`: its connections stay open, but nothing answers. */
+  freeze(): void;
+  thaw(): void;
+}
+
+export interface LocalProcessParts {
+  readonly url: string;
+  readonly command: readonly string[];
+  readonly directory?: string | undefined;
+  /** Added to the environment of this process. */
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+  /** Asked again and again after a start. Failing means no. */
+  isServing(): Promise<boolean>;
+}
+
+const running = new Set<ChildProcess>();
+process.once('exit', () => {
+  for (const child of running) child.kill('SIGKILL');
+});
+
+export function localProcess({ url, command, directory, variables, isServing }: LocalProcessParts): LocalProcess {
+  const [program, ...args] = command;
+  let child: ChildProcess | undefined;
+  return {
+    url,
+    async start() {
+      const env = { ...process.env, ...variables };
+      const started = spawn(program!, args, { cwd: directory, env, stdio: ['ignore', 'ignore', 'pipe'] });
+      child = started;
+      running.add(started);
+      started.once('exit', () => running.delete(started));
+      let said = '';
+      started.stderr.on('data', (text) => {
+        said = `${said}${text}`.slice(-2000);
+      });
+      // A process exits before all is read that it has said.
+      let failure: Error | undefined;
+      once(started, 'close').then(
+        ([code, signal]) => {
+          failure = new Error(`${command.join(' ')} has ended with ${signal ?? code}: ${said}`);
+        },
+        (cause: unknown) => {
+          failure = new Error(`${program} cannot be started`, { cause });
+        },
+      );
+      while (!(await isServing().catch(() => false))) {
+        if (failure !== undefined) throw failure;
+        await sleep(systemClock, 20);
+      }
+    },
+    async kill() {
+      if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
+      const ended = once(child, 'exit');
+      child.kill('SIGKILL');
+      await ended;
+    },
+    freeze: () => child?.kill('SIGSTOP'),
+    thaw: () => child?.kill('SIGCONT'),
+  };
+}
+
+/** A `cairn serve` with one thread, whose data directory is `directory/name`. */
+export function cairnServer(
+  program: string,
+  name: string,
+  { port, directory, flags, variables }: CairnServerParts,
+): LocalProcess {
+  const url = `http://127.0.0.1:${port}`;
+  const own = ['--node-id', name, '--data', join(directory, name), '--listen', `127.0.0.1:${port}`];
+  const command = [process.execPath, program, 'serve', ...own, '--workers', '0', '--log-level', 'error', ...flags];
+  return localProcess({ url, command, variables, isServing: async () => (await ask(`${url}/healthz`)) !== '' });
+}
+
+interface CairnServerParts extends Pick<LocalProcessParts, 'variables'> {
+  readonly port: number;
+  readonly directory: string;
+  readonly flags: readonly string[];
+}
+
+/** The text of a successful answer. */
+export async function ask(url: string, method = 'GET', body?: string): Promise<string> {
+  const answer = await fetch(url, { method, ...(body && { body }), signal: AbortSignal.timeout(2000) });
+  if (!answer.ok) throw new Error(`${url} answers with ${answer.status}`);
+  return answer.text();
+}

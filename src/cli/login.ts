@@ -1,0 +1,107 @@
+// cairn login and cairn logout. A login is saved as a token that the server has made to last for a while. Any number of
+// commands can use it at once; the tokens of the server's own logins do not allow that, since each is good for one refresh.
+
+import { hostname } from 'node:os';
+import type { Command } from 'commander';
+import { formatTime } from '../base/clock.js';
+import { CairnError } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import { commandName } from '../base/node/command-name.js';
+import { connect } from '../client/connect.js';
+import type { AccountClient } from '../client/services/account-client.js';
+import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { anonymousConnection, type Connection, type ConnectionFlags } from './command/connection.js';
+import { type SavedLogin, savedLogin, saveLogin } from './command/saved-logins.js';
+import { readAccountName, readLoginPassword } from './terminal/secret-input.js';
+
+export function addLoginCommand(program: Command): void {
+  addSharedOptions(program.command('login'))
+    .description(
+      'log in to the server, for all commands to come; the password is asked for, or read from standard input',
+    )
+    .action((_flags: object, command: Command) =>
+      runCommand(command, (context) => login(context, command.optsWithGlobals()), anonymousConnection),
+    );
+}
+
+export function addLogoutCommand(program: Command): void {
+  addSharedOptions(program.command('logout'))
+    .description('end the login at the server, and forget it')
+    .action((_flags: object, command: Command) => runCommand(command, logout, anonymousConnection));
+}
+
+async function login(context: CommandContext, { token, user }: ConnectionFlags): Promise<void> {
+  const { client, connection, json, output } = context;
+  if (token !== undefined) {
+    throw new CairnError(
+      'invalid_argument',
+      'a login takes a password: a token is presented with --token or $CAIRN_TOKEN',
+    );
+  }
+  const { url } = connection;
+  const old = await savedLogin(url);
+  await refuseWithoutAccounts(await client.accounts(), url);
+  const name = user ?? (await readAccountName());
+  const made = await withAccounts(connection, { user: name, password: await readLoginPassword(name) }, (accounts) =>
+    accounts.createToken({
+      label: `login on ${hostname()}`.slice(0, limits.tokenLabelCharactersMax),
+      seconds: limits.commandLoginSeconds,
+    }),
+  );
+  await saveLogin(url, { user: name, token: made.token, id: made.id });
+  const until = made.expiresAt === undefined ? undefined : formatTime(made.expiresAt);
+  output.line(
+    json
+      ? JSON.stringify({ server: url, user: name, expires_at: until })
+      : `logged in to ${url} as ${name}${until === undefined ? '' : ` until ${until}`}`,
+  );
+  if (process.env.CAIRN_TOKEN !== undefined) context.note('while $CAIRN_TOKEN is set, commands use that instead');
+  if (old !== undefined) await endLogin(context, old);
+}
+
+async function logout(context: CommandContext): Promise<void> {
+  const { url } = context.connection;
+  const login = await savedLogin(url);
+  if (login === undefined) return context.note(`there is no login to ${url}`);
+  // The login is forgotten first, because the server may be gone for good.
+  await saveLogin(url, undefined);
+  await endLogin(context, login);
+}
+
+/** Fails before a password is asked for that would be of no use. */
+async function refuseWithoutAccounts(accounts: AccountClient, url: string): Promise<void> {
+  const caller = await accounts.self().catch((error: unknown) => {
+    if (error instanceof CairnError && error.code === 'unauthenticated') return undefined;
+    throw error;
+  });
+  if (caller === undefined || caller.account !== undefined) return;
+  throw new CairnError(
+    'failed_precondition',
+    `${url} has no accounts: every command works without a login; the first account is made with "${commandName()} user add NAME --role admin"`,
+  );
+}
+
+async function endLogin({ connection, fail }: CommandContext, { user, token, id }: SavedLogin): Promise<void> {
+  try {
+    await withAccounts(connection, { token }, (accounts) => accounts.revokeToken(undefined, id));
+  } catch (error) {
+    // The token has ended already.
+    if (error instanceof CairnError && (error.code === 'unauthenticated' || error.code === 'not_found')) return;
+    const reason = error instanceof Error ? error.message : String(error);
+    const message = `the token ${id} is forgotten here, but still good: ${reason}; to end it later: ${commandName()} token revoke ${id} --user ${user} --server ${connection.url}`;
+    fail(new CairnError(error instanceof CairnError ? error.code : 'internal', message, { cause: error }));
+  }
+}
+
+async function withAccounts<T>(
+  { url, options }: Connection,
+  credentials: { readonly token: string } | { readonly user: string; readonly password: string },
+  work: (accounts: AccountClient) => Promise<T>,
+): Promise<T> {
+  const client = connect(url, { ...options, ...credentials });
+  try {
+    return await work(await client.accounts());
+  } finally {
+    client.close();
+  }
+}

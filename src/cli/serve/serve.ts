@@ -1,0 +1,90 @@
+// cairn serve: runs the server until SIGTERM or Ctrl-C; then calls under way may end. A second signal ends it at once.
+
+import type { Command } from 'commander';
+import { CairnError } from '../../base/errors.js';
+import { commandName } from '../../base/node/command-name.js';
+import type { ServerConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/server.js';
+import { keepProcessAlive } from '../command/keep-process-alive.js';
+import { loadServer } from '../command/load-server.js';
+import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
+import { addServerFlags, configOf } from './server-flags.js';
+
+export function addServeCommand(program: Command): void {
+  const command = program.command('serve').description('run a server until SIGTERM or Ctrl-C');
+  addServerFlags(command);
+  command.action(async (_flags: object, serve: Command) => {
+    const release = keepProcessAlive();
+    try {
+      await run(configOf(serve));
+    } finally {
+      release();
+    }
+  });
+}
+
+async function run(config: ServerConfig): Promise<void> {
+  const signal = stopSignal();
+  let server: RunningServer | undefined;
+  // A node that still waits for the others of its group has no calls to finish.
+  void signal.then(() => {
+    if (server === undefined) process.exit(exitCodes.ok);
+  });
+  try {
+    // Loaded here, so that the other commands do not load a server that they do not start.
+    const { startServer } = await loadServer(() => import('../../server/server.js'));
+    server = await startServer(config);
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    process.stderr.write(`cairn: ${error.message}\n`);
+    // `unavailable` has an exit code for servers that cannot be reached; here the command itself has failed.
+    process.exit(error.code === 'unavailable' ? exitCodes.failed : exitCodeFor(error));
+  }
+  // Without certificates, SIGHUP means what it always means: the terminal is gone.
+  if (config.tls !== undefined) process.on('SIGHUP', () => void server.reloadCertificates());
+  for (const { url } of server.listeners) process.stdout.write(`listening on ${url}\n`);
+  process.stderr.write(hint(server, config));
+  const failure = await Promise.race([signal, server.failed]);
+  if (failure instanceof Error) {
+    process.stderr.write(`cairn: ${failure.message}\n`);
+    process.exit(exitCodes.failed);
+  }
+  let code: number = exitCodes.ok;
+  try {
+    await server.close();
+  } catch (error) {
+    process.stderr.write(`cairn: ${error instanceof Error ? error.message : String(error)}\n`);
+    code = exitCodes.failed;
+  }
+  process.exit(code);
+}
+
+/** Resolves with the first signal; the second ends the process at once. */
+function stopSignal(): Promise<void> {
+  return new Promise((resolve) => {
+    let stopping = false;
+    const stop = (code: number) => () => {
+      if (stopping) process.exit(code);
+      stopping = true;
+      resolve();
+    };
+    process.on('SIGINT', stop(exitCodes.interrupted));
+    process.on('SIGTERM', stop(exitCodes.terminated));
+    // The reader of the first line may be gone; the server goes on.
+    process.stdout.on('error', () => {});
+  });
+}
+
+function hint({ listeners }: RunningServer, { ui }: Pick<ServerConfig, 'ui'>): string {
+  const http = listeners.find(({ face }) => face !== 'grpc')?.url;
+  const grpc = listeners.find(({ face }) => face !== 'http')?.url;
+  const server = grpc === undefined || grpc === 'http://127.0.0.1:9000' ? '' : ` --server ${grpc}`;
+  const command = commandName();
+  const lines = [
+    grpc && `  ${command} put README.md${server}`,
+    grpc && `  ${command} ls${server}`,
+    http && `  curl --data-binary @README.md ${http}/blobs`,
+  ];
+  const page = http === undefined || !ui ? '' : `Or open ${http} in a browser.\n`;
+  return `Try, from another terminal:\n${lines.filter(Boolean).join('\n')}\n${page}`;
+}

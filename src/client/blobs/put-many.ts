@@ -1,0 +1,382 @@
+// Sends many blobs to the server. It asks in groups which are missing, sends the small ones together and
+// the large ones alone, and runs as many transfers at once as the server recommends. Memory is bounded:
+// items are taken from the source group by group, and bytes are read when a transfer has its turn.
+//
+// A blob that cannot be read, or that is refused, fails alone. An error that
+// concerns all blobs (no connection, no permission, no space) ends the whole run.
+
+import type { BlobSource, NamedBlob } from '../../base/blob-store.js';
+import { concatBytes } from '../../base/bytes.js';
+import { type Digest, digestKey } from '../../base/digest.js';
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { checkSequence, digestArgument, isExactDigest, wrongType } from '../arguments.js';
+import { type ContentInput, sourceArgument } from '../content-argument.js';
+import type { UploadOptions } from '../transport/blob-connection.js';
+import { sourceError, toCairnError } from '../transport/error-codes.js';
+import { Slots } from '../transport/slots.js';
+import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
+
+export interface PutItem {
+  readonly digest: Digest;
+  /** The blob's bytes from the start. Called only if the server lacks the blob, perhaps more than once. */
+  open(): ContentInput | Promise<ContentInput>;
+}
+
+/** Small blobs that are in memory already, in the form in which they travel. At most what fits into one BatchWrite. */
+export interface PutPack {
+  readonly pack: BlobPack;
+}
+
+export type PutOutcome =
+  | { readonly status: 'uploaded' | 'present' }
+  | { readonly status: 'failed'; readonly error: CairnError };
+
+export interface PutManyOptions<Item extends PutItem, Pack extends PutPack = never> extends UploadOptions {
+  /** Called once for every item, in no particular order. */
+  readonly onOutcome?: ((item: Item, outcome: PutOutcome) => void) | undefined;
+  /** The same for every blob of a pack, by its index. */
+  readonly onPackOutcome?: ((pack: Pack, index: number, outcome: PutOutcome) => void) | undefined;
+  /** Called once for every pack, when its bytes are not needed any more. */
+  readonly onPackEnd?: ((pack: Pack) => void) | undefined;
+  /** Called once for every different blob that the server lacks. */
+  readonly onMissing?: ((digest: Digest) => void) | undefined;
+}
+
+export interface PutSummary {
+  readonly uploadedCount: number;
+  readonly uploadedBytes: number;
+  readonly presentCount: number;
+  readonly presentBytes: number;
+  readonly failedCount: number;
+  /** Why the first of the failed blobs failed; `onOutcome` tells it of each. */
+  readonly firstError?: CairnError;
+}
+
+/** The calls that `putMany` is made of. */
+export interface PutCalls {
+  missing(digests: readonly Digest[], signal: AbortSignal | undefined): Promise<Digest[]>;
+  batchWrite(pack: BlobPack, signal: AbortSignal | undefined): Promise<(boolean | CairnError)[]>;
+  upload(digest: Digest, source: BlobSource, options: UploadOptions): Promise<boolean>;
+  concurrency(): Promise<number>;
+}
+
+/** Errors that every other blob would meet, too. */
+const endsAll: ReadonlySet<ErrorCode> = new Set([
+  'canceled',
+  'unavailable',
+  'timeout',
+  'unauthenticated',
+  'permission_denied',
+  'no_space',
+  'overloaded',
+  'storage',
+  'internal',
+  'unimplemented',
+]);
+
+export async function putMany<Item extends PutItem, Pack extends PutPack = never>(
+  calls: PutCalls,
+  items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
+  options: PutManyOptions<Item, Pack>,
+): Promise<PutSummary> {
+  checkSequence(items, 'items');
+  return new Put<Item, Pack>(calls, options).run(items);
+}
+
+const present: PutOutcome = { status: 'present' };
+const uploaded: PutOutcome = { status: 'uploaded' };
+
+/** Items of one digest, at least one. Their bytes are sent once; if one item cannot be read, the next is tried. */
+type Equals<Item> = readonly Item[];
+
+/** One run of `putMany`. */
+class Put<Item extends PutItem, Pack extends PutPack> {
+  readonly #groups = new Slots(limits.putGroupsUnderWayCountMax);
+  /** Their number is asked for when something has to be sent: most runs of a sync send nothing. */
+  #transfers: Promise<Slots> | undefined;
+  readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
+  #firstError: CairnError | undefined;
+  /** Aborted by the first error that concerns all blobs; ends what is still under way. */
+  readonly #failed = new AbortController();
+  readonly #signal: AbortSignal;
+
+  constructor(
+    private readonly calls: PutCalls,
+    private readonly options: PutManyOptions<Item, Pack>,
+  ) {
+    this.#signal = options.signal ? AbortSignal.any([options.signal, this.#failed.signal]) : this.#failed.signal;
+  }
+
+  async run(items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>): Promise<PutSummary> {
+    try {
+      for await (const group of inGroups<Item, Pack>(items)) {
+        if (this.#signal.aborted) break;
+        await this.#groups.start(() => this.#endingAll('pack' in group ? this.#putPack(group) : this.#putGroup(group)));
+      }
+    } finally {
+      // Groups start transfers, so they are drained first. Their errors are in `#failed` already.
+      await this.#groups.drain().catch(() => {});
+      await this.#transfers?.then((transfers) => transfers.drain()).catch(() => {});
+    }
+    const { reason } = this.#failed.signal;
+    if (reason !== undefined) throw toCairnError(reason, this.options.signal);
+    if (this.options.signal?.aborted) throw new CairnError('canceled', 'canceled');
+    return { ...this.#sum, ...(this.#firstError && { firstError: this.#firstError }) };
+  }
+
+  async #endingAll(work: Promise<void>): Promise<void> {
+    try {
+      await work;
+    } catch (error) {
+      this.#failed.abort(error);
+      throw error;
+    }
+  }
+
+  /** Resolves when every upload of the group has been started. */
+  async #putGroup(group: readonly Item[]): Promise<void> {
+    const wanted = await this.calls.missing(
+      group.map((item) => item.digest),
+      this.#signal,
+    );
+    for (const digest of wanted) this.options.onMissing?.(digest);
+    const missing = new Set(wanted.map(digestKey));
+    const equals = new Map<string, Item[]>();
+    for (const item of group) {
+      const name = digestKey(item.digest);
+      if (!missing.has(name)) this.#settle(item, present);
+      else {
+        const others = equals.get(name);
+        if (others === undefined) equals.set(name, [item]);
+        else others.push(item);
+      }
+    }
+    const all = [...equals.values()];
+    const isSmall = ([item]: Equals<Item>) => item!.digest.size <= limits.batchedBlobBytesMax;
+    for (const batch of inBatches(all.filter(isSmall))) await this.#transfer(() => this.#putBatch(batch));
+    for (const items of all) if (!isSmall(items)) await this.#transfer(() => this.#putOne(items));
+  }
+
+  /** Resolves when the upload of what is missing has been started. */
+  async #putPack(pack: Pack): Promise<void> {
+    const { digests } = pack.pack;
+    const wanted = await this.calls.missing(digests, this.#signal);
+    for (const digest of wanted) this.options.onMissing?.(digest);
+    if (wanted.length === digests.length) {
+      const indexes = digests.map((_, index) => index);
+      await this.#transfer(() => this.#sendPack(pack, pack.pack, indexes));
+      return;
+    }
+    const missing = new Set(wanted.map(digestKey));
+    const indexes: number[] = [];
+    for (const [index, digest] of digests.entries()) {
+      // Of equal blobs only the first is sent.
+      if (missing.size > 0 && missing.delete(digestKey(digest))) indexes.push(index);
+      else this.#settlePacked(pack, index, present);
+    }
+    const selected = indexes.length > 0 ? selectBlobs(pack.pack, indexes) : undefined;
+    if (selected !== undefined) await this.#transfer(() => this.#sendPack(pack, selected, indexes));
+    else this.options.onPackEnd?.(pack);
+  }
+
+  async #sendPack(pack: Pack, selected: BlobPack, indexes: readonly number[]): Promise<void> {
+    const outcomes = await this.calls.batchWrite(selected, this.#signal);
+    for (const [i, outcome] of outcomes.entries()) {
+      const index = indexes[i]!;
+      if (outcome instanceof CairnError) {
+        if (endsAll.has(outcome.code)) throw outcome;
+        this.#settlePacked(pack, index, { status: 'failed', error: outcome });
+      } else {
+        this.options.onSent?.(selected.digests[i]!.size);
+        this.#settlePacked(pack, index, outcome ? present : uploaded);
+      }
+    }
+    this.options.onPackEnd?.(pack);
+  }
+
+  async #transfer(work: () => Promise<void>): Promise<void> {
+    this.#transfers ??= this.calls.concurrency().then((count) => new Slots(count));
+    await (await this.#transfers).start(() => this.#endingAll(work()));
+  }
+
+  async #putOne([item, ...others]: Equals<Item>): Promise<void> {
+    if (item === undefined) return;
+    try {
+      const source = await opened(item);
+      const { onSent } = this.options;
+      const how = { signal: this.#signal, onSent, reopen: () => opened(item) };
+      const existed = await this.calls.upload(item.digest, source, how);
+      this.#stored([item, ...others], existed);
+    } catch (error) {
+      this.#fail(item, error);
+      await this.#putOne(others);
+    }
+  }
+
+  async #putBatch(batch: readonly Equals<Item>[]): Promise<void> {
+    const read: { readonly items: Equals<Item>; readonly blob: NamedBlob }[] = [];
+    for (const items of batch) {
+      const item = items[0]!;
+      const { digest } = item;
+      try {
+        const source = opened(item);
+        // Awaits only what is not there yet, because there are thousands of these.
+        const bytes = source instanceof Uint8Array ? checkLength(source, digest) : await bytesOf(await source, digest);
+        read.push({ items, blob: { digest, bytes } });
+      } catch (error) {
+        this.#fail(item, error);
+        await this.#putOne(items.slice(1));
+      }
+    }
+    if (read.length === 0) return;
+    const outcomes = await this.calls.batchWrite(packBlobs(read.map(({ blob }) => blob)), this.#signal);
+    for (let i = 0; i < read.length; i++) {
+      const { items, blob } = read[i]!;
+      const outcome = outcomes[i]!;
+      if (outcome instanceof CairnError) {
+        this.#fail(items[0]!, outcome);
+        await this.#putOne(items.slice(1));
+      } else {
+        this.options.onSent?.(blob.bytes.length);
+        this.#stored(items, outcome);
+      }
+    }
+  }
+
+  #stored(items: Equals<Item>, existed: boolean): void {
+    this.#settle(items[0]!, existed ? present : uploaded);
+    for (let i = 1; i < items.length; i++) this.#settle(items[i]!, present);
+  }
+
+  /** Settles this item as failed, or throws an error that ends the whole run. */
+  #fail(item: Item, error: unknown): void {
+    const failure = toCairnError(error, this.options.signal);
+    if (endsAll.has(failure.code)) throw failure;
+    this.#settle(item, { status: 'failed', error: failure });
+  }
+
+  #settle(item: Item, outcome: PutOutcome): void {
+    this.#count(item.digest, outcome);
+    this.options.onOutcome?.(item, outcome);
+  }
+
+  #settlePacked(pack: Pack, index: number, outcome: PutOutcome): void {
+    this.#count(pack.pack.digests[index]!, outcome);
+    this.options.onPackOutcome?.(pack, index, outcome);
+  }
+
+  #count({ size }: Digest, outcome: PutOutcome): void {
+    if (outcome.status === 'failed') {
+      this.#sum.failedCount++;
+      this.#firstError ??= outcome.error;
+    } else {
+      this.#sum[`${outcome.status}Count`]++;
+      this.#sum[`${outcome.status}Bytes`] += size;
+    }
+  }
+}
+
+/** Groups of at most `putGroupCountMax` items that end with the item that reaches `putGroupBytesMax`; packs as they are. */
+async function* inGroups<Item extends PutItem, Pack extends PutPack>(
+  items: Iterable<Item | Pack> | AsyncIterable<Item | Pack>,
+): AsyncGenerator<readonly Item[] | Pack> {
+  let group: Item[] = [];
+  let bytes = 0;
+  let index = -1;
+  for await (const given of items) {
+    index++;
+    if (typeof given !== 'object' || given === null) throw wrongType(`items[${index}]`, '{ digest, open }', given);
+    if ('pack' in given) {
+      yield given;
+      continue;
+    }
+    const item = checkedItem(given, index);
+    group.push(item);
+    bytes += item.digest.size;
+    if (group.length < limits.putGroupCountMax && bytes < limits.putGroupBytesMax) continue;
+    yield group;
+    group = [];
+    bytes = 0;
+  }
+  if (group.length > 0) yield group;
+}
+
+/** The item itself, or a copy if its hash is text. */
+function checkedItem<Item extends PutItem>(item: Item, index: number): Item {
+  if (typeof item.open !== 'function')
+    throw wrongType(`items[${index}].open`, 'a function that returns the bytes', item.open);
+  if (isExactDigest(item.digest)) return item;
+  const { digest, open }: PutItem = item;
+  return Object.assign({}, item, { digest: digestArgument(digest, `items[${index}].digest`), open: open.bind(item) });
+}
+
+/** Runs of items whose blobs fit into one BatchWrite. */
+function* inBatches<Item extends PutItem>(all: readonly Equals<Item>[]): Generator<readonly Equals<Item>[]> {
+  let batch: Equals<Item>[] = [];
+  let bytes = 0;
+  for (const items of all) {
+    const { size } = items[0]!.digest;
+    if (batch.length === limits.batchItemsCountMax || bytes + size > limits.batchWriteBytesMax) {
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(items);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** Opens the item, without waiting if the item itself does not. */
+function opened(item: PutItem): BlobSource | Promise<BlobSource> {
+  try {
+    const source = item.open();
+    return isPromise(source) ? openedLater(source) : guarded(source);
+  } catch (error) {
+    throw sourceError(error);
+  }
+}
+
+function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
+  return typeof (value as Partial<Promise<T>> | undefined)?.then === 'function';
+}
+
+async function openedLater(opening: Promise<ContentInput>): Promise<BlobSource> {
+  try {
+    return guarded(await opening);
+  } catch (error) {
+    throw sourceError(error);
+  }
+}
+
+function guarded(content: ContentInput): BlobSource {
+  const source = sourceArgument(content, 'the result of open()');
+  return source instanceof Uint8Array ? source : failingAsSource(source);
+}
+
+async function* failingAsSource(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* source;
+  } catch (error) {
+    throw sourceError(error);
+  }
+}
+
+/** All bytes of a small source. Throws `digest_mismatch` if there are more or fewer than its digest says. */
+async function bytesOf(source: BlobSource, digest: Digest): Promise<Uint8Array> {
+  if (source instanceof Uint8Array) return checkLength(source, digest);
+  const pieces: Uint8Array[] = [];
+  let length = 0;
+  for await (const piece of source) {
+    pieces.push(new Uint8Array(piece));
+    length += piece.length;
+    if (length > digest.size) break;
+  }
+  return checkLength(concatBytes(pieces), digest);
+}
+
+function checkLength(bytes: Uint8Array, digest: Digest): Uint8Array {
+  if (bytes.length === digest.size) return bytes;
+  throw new CairnError('digest_mismatch', `the source has other than ${digest.size} bytes`);
+}

@@ -1,0 +1,195 @@
+// Accounts, logins and tokens of a server. Calls fail with `unauthenticated` without
+// good credentials, and with `permission_denied` if the credentials are not enough.
+
+import type { Client } from '@connectrpc/connect';
+import {
+  type AccountService,
+  type Token,
+  type User,
+  Operation as WireOperation,
+  Role as WireRole,
+} from '../../gen/cairn/v1/account_service_pb.js';
+import { toCairnError } from '../transport/error-codes.js';
+
+/** As the server names them: `reader`, `writer`, `admin`, `node`. */
+export type RoleName = Lowercase<Exclude<keyof typeof WireRole, 'UNSPECIFIED'>>;
+/** `read`, `write`, `delete`, `admin`, `node`. */
+export type OperationName = Lowercase<Exclude<keyof typeof WireOperation, 'UNSPECIFIED'>>;
+
+export interface AccountInfo {
+  readonly name: string;
+  readonly roles: readonly string[];
+  readonly email: string;
+  /** Milliseconds of Unix time. */
+  readonly createdAt: number;
+}
+
+/** What a server knows of a caller by its credentials. */
+export interface Caller {
+  /** Undefined on a server that has no accounts. */
+  readonly account: AccountInfo | undefined;
+  /** The operations that the credentials allow. */
+  readonly operations: readonly string[];
+}
+
+export interface TokenInfo {
+  /** `revokeToken` takes this id. */
+  readonly id: string;
+  readonly label: string;
+  readonly operations: readonly string[];
+  readonly createdAt: number;
+  /** Undefined if the token lasts until it is revoked. */
+  readonly expiresAt: number | undefined;
+  /** The id of the login or token that it ends with; absent if the token is independent. */
+  readonly parentId?: string;
+}
+
+export interface NewAccount {
+  readonly name: string;
+  readonly roles: readonly RoleName[];
+  /** Without a password, the account can only use tokens and client certificates. */
+  readonly password?: string | undefined;
+  readonly email?: string | undefined;
+}
+
+export interface NewToken {
+  /** The account that the token is for; by default the caller's own. */
+  readonly account?: string | undefined;
+  readonly label?: string | undefined;
+  /** The operations that it allows; by default all that both the account and the caller may do. */
+  readonly operations?: readonly OperationName[] | undefined;
+  /** How many seconds it lasts; by default until it is revoked. */
+  readonly seconds?: number | undefined;
+}
+
+/** Administration of accounts: the same for a running server and for a data directory that no server has open. */
+export interface AccountAdmin {
+  addAccount(account: NewAccount): Promise<AccountInfo>;
+  accounts(): AsyncIterable<AccountInfo>;
+  setRoles(name: string, roles: readonly RoleName[]): Promise<AccountInfo>;
+  removeAccount(name: string): Promise<void>;
+  createToken(token: NewToken): Promise<TokenInfo & { readonly token: string }>;
+  tokens(account: string | undefined): AsyncIterable<TokenInfo>;
+  revokeToken(account: string | undefined, id: string): Promise<void>;
+  /** Logins and tokens signed before stay valid for this many seconds; with 0 they all end. */
+  rotateKey(overlapSeconds: number): Promise<void>;
+  setPassword(name: string | undefined, password: string, oldPassword?: string): Promise<void>;
+}
+
+export class AccountClient implements AccountAdmin {
+  readonly #service: () => Promise<Client<typeof AccountService>>;
+
+  constructor(service: () => Promise<Client<typeof AccountService>>) {
+    this.#service = service;
+  }
+
+  async self(signal?: AbortSignal): Promise<Caller> {
+    const { user, operations } = await this.#call((service) => service.getUser({}, signal && { signal }));
+    return { account: user && fromUser(user), operations: operations.map(fromWireOperation) };
+  }
+
+  async addAccount({ name, roles, password, email = '' }: NewAccount): Promise<AccountInfo> {
+    const request = {
+      username: name,
+      roles: roles.map(toWireRole),
+      email,
+      ...(password !== undefined && { password }),
+    };
+    return fromUser((await this.#call((service) => service.createUser(request))).user);
+  }
+
+  /** By name. */
+  async *accounts(): AsyncGenerator<AccountInfo> {
+    for (let pageToken = ''; ; ) {
+      const page = await this.#call((service) => service.listUsers({ pageSize: pageCount, pageToken }));
+      yield* page.users.map(fromUser);
+      if (page.nextPageToken === '') return;
+      pageToken = page.nextPageToken;
+    }
+  }
+
+  async setRoles(name: string, roles: readonly RoleName[]): Promise<AccountInfo> {
+    const request = { username: name, roles: roles.map(toWireRole) };
+    return fromUser((await this.#call((service) => service.setRoles(request))).user);
+  }
+
+  async removeAccount(name: string): Promise<void> {
+    await this.#call((service) => service.deleteUser({ username: name }));
+  }
+
+  /** Without a name, changes the caller's own password, which needs the old one. Admins can set that of any account. */
+  async setPassword(name: string | undefined, password: string, oldPassword = ''): Promise<void> {
+    await this.#call((service) => service.setPassword({ username: name ?? '', password, oldPassword }));
+  }
+
+  async createToken({ account = '', label = '', operations = [], seconds = 0 }: NewToken) {
+    const request = {
+      username: account,
+      label,
+      operations: operations.map(toWireOperation),
+      expiresIn: BigInt(seconds),
+    };
+    const { accessToken, token } = await this.#call((service) => service.createToken(request));
+    return { ...fromToken(token), token: accessToken };
+  }
+
+  async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
+    for (let pageToken = ''; ; ) {
+      const request = { username: account ?? '', pageSize: pageCount, pageToken };
+      const page = await this.#call((service) => service.listTokens(request));
+      yield* page.tokens.map(fromToken);
+      if (page.nextPageToken === '') return;
+      pageToken = page.nextPageToken;
+    }
+  }
+
+  async revokeToken(account: string | undefined, id: string): Promise<void> {
+    await this.#call((service) => service.revokeToken({ username: account ?? '', id }));
+  }
+
+  async rotateKey(overlapSeconds: number): Promise<void> {
+    await this.#call((service) => service.rotateSigningKey({ overlapSeconds: BigInt(overlapSeconds) }));
+  }
+
+  async #call<T>(call: (service: Client<typeof AccountService>) => Promise<T>): Promise<T> {
+    try {
+      return await call(await this.#service());
+    } catch (error) {
+      throw toCairnError(error);
+    }
+  }
+}
+
+const pageCount = 100;
+
+function toWireRole(name: RoleName): WireRole {
+  return WireRole[name.toUpperCase() as Uppercase<RoleName>];
+}
+
+function toWireOperation(name: OperationName): WireOperation {
+  return WireOperation[name.toUpperCase() as Uppercase<OperationName>];
+}
+
+function fromWireOperation(operation: WireOperation): string {
+  return String(WireOperation[operation]).toLowerCase();
+}
+
+function fromUser(user: User | undefined): AccountInfo {
+  return {
+    name: user?.username ?? '',
+    roles: (user?.roles ?? []).map((role) => String(WireRole[role]).toLowerCase()),
+    email: user?.email ?? '',
+    createdAt: Number(user?.createdAtMs ?? 0n),
+  };
+}
+
+function fromToken(token: Token | undefined): TokenInfo {
+  return {
+    id: token?.id ?? '',
+    label: token?.label ?? '',
+    operations: (token?.operations ?? []).map(fromWireOperation),
+    createdAt: Number(token?.createdAtMs ?? 0n),
+    expiresAt: token?.expiresAtMs === undefined ? undefined : Number(token.expiresAtMs),
+    ...(token?.parentId && { parentId: token.parentId }),
+  };
+}

@@ -1,0 +1,116 @@
+// What a node asks of another, over AgentService.
+
+import { type Client, createClient, type Transport } from '@connectrpc/connect';
+import type { WriteOptions } from '../../base/blob-store.js';
+import type { DeletionCause } from '../../base/deletion-cause.js';
+import { type BlobHash, type Digest, toDigest, toHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { Note } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
+import { inRunsOf } from '../transport/wire.js';
+import { holdUntil } from './hold-until.js';
+
+/** Also what `SweptNode` and `NodeNotes` in `replication/` say. */
+export class AgentClient {
+  readonly #service: Client<typeof AgentService>;
+
+  /** The caller closes the connection. */
+  constructor(transport: Transport) {
+    this.#service = createClient(AgentService, transport);
+  }
+
+  /** Resolves when the node goes by that placement or a later one, and no write of these blobs is under way on it any more that was then. */
+  async awaitWrites(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
+    const request = { hashes: [...blobs], placementRevision: BigInt(placementRevision) };
+    for await (const { done } of this.#service.awaitWrites(request)) if (done) return;
+    throw new CairnError('unavailable', 'a node has not told whether its writes have ended');
+  }
+
+  /** Resolves when clients that ask the node hold parts, too, which ends with the signal. */
+  shareHold(signal: AbortSignal): Promise<void> {
+    return holdUntil(this.#service.shareHold({}, { signal }), { signal });
+  }
+
+  /** Stores a stream on the node alone. Fails with what the source throws. */
+  async takeBlob(
+    source: AsyncIterable<Uint8Array>,
+    { expect, part, signal }: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+  ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
+    let sourceFailure: { readonly error: unknown } | undefined;
+    async function* requests() {
+      yield { asPart: part === true, ...(expect && { expectedHash: expect.hash }) };
+      try {
+        for await (const piece of source) {
+          for (let at = 0; at < piece.length; at += limits.takenBlobPieceBytesMax) {
+            yield { data: piece.subarray(at, at + limits.takenBlobPieceBytesMax) };
+          }
+        }
+        yield { last: true };
+      } catch (error) {
+        // The stream ends without its last message, so the node stores nothing.
+        sourceFailure = { error };
+      }
+    }
+    try {
+      for await (const { digest, existed } of this.#service.takeBlob(requests(), signal && { signal })) {
+        if (digest !== undefined) return { digest: toDigest(toHash(digest.blake3), digest.sizeBytes), existed };
+      }
+    } catch (error) {
+      if (sourceFailure !== undefined) throw sourceFailure.error;
+      if (expect === undefined || errorCode(error) !== 'invalid_argument') throw error;
+      throw new CairnError('digest_mismatch', 'the bytes have another hash than expected', { cause: error });
+    }
+    throw new CairnError('unavailable', 'a node has not said whether it has stored a blob');
+  }
+
+  async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
+    const { staying } = await this.#service.condemnParts({
+      ...{ sweep, hashes: [...blobs], ordered: cause === 'ordered' },
+      ...(typeof cause === 'object' && cause),
+    });
+    return staying.map(toHash);
+  }
+
+  async findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]> {
+    const { held } = await this.#service.findHeldParts({ hashes: [...parts] });
+    return held.map(toHash);
+  }
+
+  async endSweep(sweep: string, unneeded: readonly BlobHash[]) {
+    const { deleted, spared } = await this.#service.endSweep({ sweep, unneeded: [...unneeded] });
+    return { deleted: deleted.map(toHash), spared: spared.map(toHash) };
+  }
+
+  async readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    const found: (Uint8Array | undefined)[] = [];
+    for (const run of inRunsOf(keys, limits.batchItemsCountMax)) {
+      const { contents } = await this.#service.readNotes({ keys: [...run] });
+      for (const content of contents) found.push(content.length === 0 ? undefined : content);
+    }
+    return found;
+  }
+
+  async mergeNotes(notes: readonly Note[]): Promise<void> {
+    await this.#service.mergeNotes({ notes: notes.map(({ key, bytes }) => ({ key, content: bytes })) });
+  }
+
+  async listNotes(after: BlobHash | undefined): Promise<Note[]> {
+    const { notes } = await unlessOld(this.#service.listOwnNotes(after === undefined ? {} : { after }), { notes: [] });
+    return notes.map(({ key, content }) => ({ key: toHash(key), bytes: content }));
+  }
+
+  async findReferences(blobs: readonly BlobHash[]) {
+    const asked = this.#service.findReferences({ hashes: [...blobs] });
+    const { references } = await unlessOld(asked, { references: [] });
+    return references.map(({ hash, namespace, key }) => ({ blob: toHash(hash), namespace, key }));
+  }
+}
+
+/** A node that runs a release without notes has none. */
+function unlessOld<T, Nothing>(answer: Promise<T>, nothing: Nothing): Promise<T | Nothing> {
+  return answer.catch((error: unknown) => {
+    if (errorCode(error) === 'unimplemented') return nothing;
+    throw error;
+  });
+}

@@ -1,0 +1,191 @@
+// Files of numbered blocks, with all versions that they have had.
+
+import { type Client, createClient, type Transport } from '@connectrpc/connect';
+import { CairnError } from '../../base/errors.js';
+import type { KeepRule } from '../../base/keep-rule.js';
+import { limits } from '../../base/limits.js';
+import { crc32 } from '../../base/node/crc32.js';
+import {
+  BlockService,
+  type ListNumberedFilesResponse,
+  type BlockVersion as Message,
+} from '../../gen/cairn/v1/block_service_pb.js';
+import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
+import { checkSequence } from '../arguments.js';
+import { type BytesInput, bytesArgument } from '../content-argument.js';
+import { called, streamed } from '../transport/called.js';
+
+/** A file's number, from 1 to 2⁶⁴ − 1. */
+type FileNumber = number | bigint;
+
+export interface NumberedBlock {
+  /** From 0. */
+  readonly index: number;
+  /** None where there is a hole. */
+  readonly bytes: Uint8Array;
+}
+
+/** One version of a numbered file. */
+export interface BlockVersion {
+  /** From 1. */
+  readonly version: number;
+  /** Milliseconds of Unix time. */
+  readonly storedAt: number;
+  /** Where the next block is appended. */
+  readonly end: number;
+  /** Without holes. */
+  readonly blockCount: number;
+  readonly bytes: number;
+}
+
+interface CallOptions {
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface WriteBlockOptions extends CallOptions {
+  /** Where the block goes; without it, at the end. Places before it that have no block become holes. */
+  readonly index?: number | undefined;
+}
+
+export interface ReadBlocksOptions extends CallOptions {
+  /** The first block that is wanted. */
+  readonly first?: number | undefined;
+  /** The last one, which is also sent. */
+  readonly last?: number | undefined;
+  /** By default the newest. */
+  readonly version?: number | undefined;
+}
+
+export interface PruneVersionsOptions extends CallOptions {
+  /** Removes nothing, and yields what would be removed. */
+  readonly dryRun?: boolean | undefined;
+}
+
+export class BlockClient {
+  readonly #blocks: Client<typeof StorageService>;
+  readonly #versions: Client<typeof BlockService>;
+
+  /** The caller closes the connection. */
+  constructor(transport: Transport) {
+    this.#blocks = createClient(StorageService, transport);
+    this.#versions = createClient(BlockService, transport);
+  }
+
+  /** Returns where the block is. Makes a version of the file, and the file if there is none. */
+  async write(ino: FileNumber, block: BytesInput, { index, signal }: WriteBlockOptions = {}): Promise<number> {
+    const bytes = bytesArgument(block, 'bytes');
+    const request = { ino: BigInt(ino), blockData: bytes, crc32: crc32(bytes) };
+    const at = index === undefined ? {} : { blockIdx: BigInt(index) };
+    return Number((await called(this.#blocks.write({ ...request, ...at }, signal && { signal }), signal)).blockIdx);
+  }
+
+  /** Appends blocks in order, all in one version, and returns where they are. */
+  async append(
+    ino: FileNumber,
+    blocks: Iterable<BytesInput> | AsyncIterable<BytesInput>,
+    { signal }: CallOptions = {},
+  ): Promise<number[]> {
+    checkSequence(blocks, 'blocks');
+    async function* requests() {
+      yield { mode: { case: 'header' as const, value: { ino: BigInt(ino) } } };
+      for await (const block of blocks)
+        yield { mode: { case: 'block' as const, value: bytesArgument(block, 'a block') } };
+    }
+    return (await called(this.#blocks.streamWrite(requests(), signal && { signal }), signal)).blockIdx.map(Number);
+  }
+
+  /** Blocks in order, each checked, holes included. Throws `not_found` if there is no such file or version. */
+  async *read(
+    ino: FileNumber,
+    { first, last, version, signal }: ReadBlocksOptions = {},
+  ): AsyncGenerator<NumberedBlock> {
+    const request = {
+      ino: BigInt(ino),
+      ...(first !== undefined && { startBlockIdx: { val: BigInt(first) } }),
+      ...(last !== undefined && { endBlockIdx: { val: BigInt(last) } }),
+      ...(version !== undefined && { historyVersion: BigInt(version) }),
+    };
+    for await (const { block } of streamed((options) => this.#blocks.streamRead(request, options), signal)) {
+      const { index, data } = block!;
+      if (crc32(data) !== block!.crc32) throw new CairnError('corrupt', `block ${index} was damaged on its way`);
+      yield { index: Number(index), bytes: data };
+    }
+  }
+
+  /** The newest version. Throws `not_found` if there is no such file. */
+  async stat(ino: FileNumber, { signal }: CallOptions = {}): Promise<BlockVersion> {
+    return decode((await called(this.#versions.stat({ ino: BigInt(ino) }, signal && { signal }), signal)).version!);
+  }
+
+  /** The newest first. */
+  versions(ino: FileNumber, { signal }: CallOptions = {}): AsyncGenerator<BlockVersion> {
+    const request = { ino: BigInt(ino), pageSize: limits.shortPageCountMax };
+    return paged((pageToken) =>
+      called(this.#versions.listVersions({ ...request, pageToken }, signal && { signal }), signal),
+    );
+  }
+
+  /** All numbered files, each with its newest version, in order of their numbers. */
+  async *list({ signal }: CallOptions = {}): AsyncGenerator<BlockVersion & { readonly ino: bigint }> {
+    for (let afterIno: bigint | undefined = 0n; afterIno !== undefined; ) {
+      const request: { afterIno: bigint; pageSize: number } = { afterIno, pageSize: limits.shortPageCountMax };
+      const page: ListNumberedFilesResponse = await called(
+        this.#versions.listNumberedFiles(request, signal && { signal }),
+        signal,
+      );
+      for (const { ino, version } of page.files) yield { ino, ...decode(version!) };
+      afterIno = page.files.at(-1)?.ino;
+    }
+  }
+
+  /** Deletes the file with all its versions. Throws `not_found` if there is none. */
+  async remove(ino: FileNumber, { signal }: CallOptions = {}): Promise<void> {
+    await called(this.#versions.deleteNumberedFile({ ino: BigInt(ino) }, signal && { signal }), signal);
+  }
+
+  /** Makes a version that has no blocks from `end` on. */
+  async truncate(ino: FileNumber, end: number, { signal }: CallOptions = {}): Promise<BlockVersion> {
+    const request = { ino: BigInt(ino), end: BigInt(end) };
+    return decode((await called(this.#versions.truncate(request, signal && { signal }), signal)).version!);
+  }
+
+  /**
+   * Removes the versions that the rule does not keep, and yields them, the newest first. The newest version of all
+   * stays. Those that come after a caller breaks off stay as well.
+   */
+  prune(
+    ino: FileNumber,
+    { last = 0, daily = 0, weekly = 0, monthly = 0 }: KeepRule,
+    { dryRun = false, signal }: PruneVersionsOptions = {},
+  ): AsyncGenerator<BlockVersion> {
+    const rules = { keepLast: BigInt(last), keepDaily: BigInt(daily), keepWeekly: BigInt(weekly) };
+    const request = { ino: BigInt(ino), ...rules, keepMonthly: BigInt(monthly), dryRun };
+    return paged((pageToken) =>
+      called(this.#versions.pruneVersions({ ...request, pageToken }, signal && { signal }), signal),
+    );
+  }
+}
+
+interface Page {
+  readonly versions: readonly Message[];
+  readonly nextPageToken: string;
+}
+
+async function* paged(ask: (pageToken: string) => Promise<Page>): AsyncGenerator<BlockVersion> {
+  let pageToken = '';
+  do {
+    const { versions, nextPageToken } = await ask(pageToken);
+    yield* versions.map(decode);
+    pageToken = nextPageToken;
+  } while (pageToken !== '');
+}
+
+function decode({ version, storedAtMs, end, blockCount, blockBytes }: Message): BlockVersion {
+  return {
+    version: Number(version),
+    storedAt: Number(storedAtMs),
+    end: Number(end),
+    blockCount: Number(blockCount),
+    bytes: Number(blockBytes),
+  };
+}

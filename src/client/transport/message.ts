@@ -1,0 +1,230 @@
+// The messages of a sync, encoded by hand: the generated code takes several times as long
+// for thousands of small items, and loading it takes longer than asking one question.
+// proto/ says what the messages hold. Requests are envelopes, each in one piece.
+
+import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
+import {
+  digestLength,
+  EnvelopeWriter,
+  envelopeHeadBytes,
+  fieldLength,
+  numberLength,
+  tags,
+} from '../../base/envelope.js';
+import { CairnError } from '../../base/errors.js';
+import type { ByteRange } from '../../base/range.js';
+
+/** `NegotiateBlobsRequest`. */
+export function encodeDigests(digests: readonly Digest[]): Uint8Array {
+  let length = 0;
+  for (const digest of digests) length += fieldLength(digestLength(digest));
+  const writer = new EnvelopeWriter(length);
+  for (const digest of digests) writer.digest(digest);
+  return writer.finish();
+}
+
+/** A message that has one field with these bytes; by default the first field. */
+export function encodeBytes(bytes: Uint8Array, tag: number = tags.bytes1): Uint8Array {
+  const writer = new EnvelopeWriter(fieldLength(bytes.length));
+  writer.tag(tag, bytes.length);
+  writer.bytes(bytes);
+  return writer.finish();
+}
+
+/** `UploadRequest` that names the blob that follows, which may be stored as a part. */
+export function encodeUpload(
+  digest: Digest,
+  { asParts, copiesMin = 0 }: { readonly asParts?: boolean | undefined; readonly copiesMin?: number | undefined },
+): Uint8Array {
+  const envelope = encodeResource(digest);
+  if (!asParts && copiesMin === 0) return envelope;
+  const writer = new EnvelopeWriter(envelope.length + extraBytesMax);
+  writer.bytes(envelope.subarray(envelopeHeadBytes));
+  if (asParts) writer.bytes(asPartField);
+  if (copiesMin > 0) {
+    // Tags of fields from 16 on have two bytes: this is field 101.
+    writer.bytes(Uint8Array.of(0xa8));
+    writer.tag(0x06, copiesMin);
+  }
+  return writer.finish();
+}
+
+/** What `asParts` and `copiesMin` add to a message. */
+const extraBytesMax = 16;
+
+/** The same question or order, a `FindMissingRequest` or a `BatchWriteRequest`, for so many copies at least. */
+export function withCopiesMin(envelope: Uint8Array, copiesMin: number | undefined): Uint8Array {
+  if (!copiesMin) return envelope;
+  const writer = new EnvelopeWriter(envelope.length + extraBytesMax);
+  writer.bytes(envelope.subarray(envelopeHeadBytes));
+  writer.tag(tags.number3, copiesMin);
+  return writer.finish();
+}
+
+/** Field 100 with the value true. */
+const asPartField = Uint8Array.of(0xa0, 0x06, 1);
+
+/** `DownloadRequest` for a blob or a range of it. */
+export function encodeResource(digest: Digest, range?: ByteRange): Uint8Array {
+  const rangeBytes = range === undefined ? 0 : numberLength(range.start) + numberLength(range.end - range.start);
+  const length = fieldLength(digestLength(digest)) + (range === undefined ? 0 : fieldLength(rangeBytes));
+  const writer = new EnvelopeWriter(fieldLength(length));
+  writer.tag(tags.bytes1, length);
+  writer.digest(digest);
+  if (range !== undefined) {
+    writer.tag(tags.bytes2, rangeBytes);
+    writer.tag(tags.number1, range.start);
+    writer.tag(tags.number2, range.end - range.start);
+  }
+  return writer.finish();
+}
+
+/** `ReadSliceRequest`. */
+export function encodeSliceRequest(hash: BlobHash, { start, end }: ByteRange): Uint8Array {
+  const length = end - start;
+  const writer = new EnvelopeWriter(fieldLength(hashLength) + numberLength(start) + numberLength(length));
+  writer.tag(tags.bytes1, hashLength);
+  writer.bytes(hash);
+  writer.tag(tags.number2, start);
+  writer.tag(tags.number3, length);
+  return writer.finish();
+}
+
+/** `UploadRequest` with the next bytes. */
+export function encodeChunk(bytes: Uint8Array): Uint8Array {
+  return encodeBytes(bytes, tags.bytes2);
+}
+
+/** The bytes of a `DownloadResponse` or a `ReadSliceResponse`, within the message. */
+export function decodeData(message: Uint8Array): Uint8Array {
+  const reader = new Reader(message);
+  while (reader.next()) if (reader.field === 1) return reader.bytes();
+  return new Uint8Array(0);
+}
+
+/** `UploadResponse`. */
+export function decodeCommittedSize(message: Uint8Array): number {
+  const reader = new Reader(message);
+  while (reader.next()) if (reader.field === 1) return reader.number;
+  return 0;
+}
+
+/** `NegotiateBlobsResponse`. The hashes are copies. */
+export function decodeDigests(message: Uint8Array): Digest[] {
+  const digests: Digest[] = [];
+  const reader = new Reader(message);
+  while (reader.next()) if (reader.field === 1) digests.push(decodeDigest(reader.bytes()));
+  return digests;
+}
+
+export interface BatchAnswer {
+  readonly existed: boolean;
+  /** A gRPC status; 0 is success. */
+  readonly code: number;
+  readonly message: string;
+}
+
+/** `BatchWriteResponse`. */
+export function decodeBatchAnswers(message: Uint8Array): BatchAnswer[] {
+  const answers: BatchAnswer[] = [];
+  const reader = new Reader(message);
+  while (reader.next()) if (reader.field === 1) answers.push(decodeBatchAnswer(reader.bytes()));
+  return answers;
+}
+
+/** `CheckTreeResponse`. */
+export function decodeTreeCheck(message: Uint8Array): { complete: boolean; missing: Digest[] } {
+  const check = { complete: false, missing: [] as Digest[] };
+  const reader = new Reader(message);
+  while (reader.next()) {
+    if (reader.field === 1) check.complete = reader.number !== 0;
+    else if (reader.field === 2) check.missing.push(decodeDigest(reader.bytes()));
+  }
+  return check;
+}
+
+/** `TransportDetails`, without the address. */
+export function decodeTransportDetails(message: Uint8Array): { authToken: string; recommendedConcurrency: number } {
+  const details = { authToken: '', recommendedConcurrency: 0 };
+  const reader = new Reader(message);
+  while (reader.next()) {
+    if (reader.field === 2) details.authToken = new TextDecoder().decode(reader.bytes());
+    else if (reader.field === 3) details.recommendedConcurrency = reader.number;
+  }
+  return details;
+}
+
+function decodeBatchAnswer(item: Uint8Array): BatchAnswer {
+  let [existed, code, message] = [false, 0, ''];
+  const reader = new Reader(item);
+  while (reader.next()) {
+    if (reader.field === 3) existed = reader.number !== 0;
+    if (reader.field !== 2) continue;
+    const status = new Reader(reader.bytes());
+    while (status.next()) {
+      if (status.field === 1) code = status.number;
+      else if (status.field === 2) message = new TextDecoder().decode(status.bytes());
+    }
+  }
+  return { existed, code, message };
+}
+
+function decodeDigest(bytes: Uint8Array): Digest {
+  let size = 0;
+  let hash = new Uint8Array(0);
+  const reader = new Reader(bytes);
+  while (reader.next()) {
+    if (reader.field === 1) size = reader.number;
+    else if (reader.field === 2) hash = new Uint8Array(reader.bytes());
+  }
+  return toDigest(toHash(hash), size);
+}
+
+/** Goes over the fields of a message. Throws `internal` if the message is cut off. */
+class Reader {
+  field = 0;
+  /** The field's value, or the length of its bytes. */
+  number = 0;
+  #wireType = 0;
+  #at = 0;
+  #valueAt = 0;
+
+  constructor(private readonly message: Uint8Array) {}
+
+  /** Steps to the next field, if there is one. */
+  next(): boolean {
+    if (this.#at >= this.message.length) return false;
+    const tag = this.#varint();
+    this.field = Math.floor(tag / 8);
+    this.#wireType = tag % 8;
+    this.number = 0;
+    if (this.#wireType === 0) this.number = this.#varint();
+    else if (this.#wireType === 2) this.number = this.#varint();
+    else if (this.#wireType === 1 || this.#wireType === 5) this.number = this.#wireType === 1 ? 8 : 4;
+    else throw malformed();
+    this.#valueAt = this.#at;
+    if (this.#wireType !== 0) this.#at += this.number;
+    if (this.#at > this.message.length) throw malformed();
+    return true;
+  }
+
+  /** The field's bytes, within the message. */
+  bytes(): Uint8Array {
+    if (this.#wireType !== 2) throw malformed();
+    return this.message.subarray(this.#valueAt, this.#valueAt + this.number);
+  }
+
+  #varint(): number {
+    let value = 0;
+    for (let factor = 1; ; factor *= 128) {
+      const byte = this.message[this.#at++];
+      if (byte === undefined || factor > 2 ** 63) throw malformed();
+      value += (byte & 127) * factor;
+      if (byte < 128) return value;
+    }
+  }
+}
+
+function malformed(): CairnError {
+  return new CairnError('internal', 'the server sent a malformed message');
+}

@@ -1,0 +1,432 @@
+// The server's end of one HTTP/2 connection (RFC 9113), over any socket. Each request becomes a stream for `onStream`.
+//
+// What goes wrong on one stream resets it and harms no other. A peer that breaks the rules of the connection, or asks too much of
+// our patience, is told so by GOAWAY, and the connection ends. `drain` lets everything that the peer has begun come to its end.
+
+import type { Socket } from 'node:net';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { Patience } from './flood-budget.js';
+import { FrameReader } from './frame-reader.js';
+import { FrameWriter } from './frame-writer.js';
+import { HeaderBlock } from './header-block.js';
+import { HeaderDecoder } from './header-decoder.js';
+import { HeaderFrames, type ReceivedBlock, refuseSelfDependence, withoutPadding } from './header-frames.js';
+import type { OpenStreams } from './open-streams.js';
+import {
+  ConnectionError,
+  type ErrorCode,
+  errorCodes,
+  frameFlags,
+  frameTypes,
+  initialWindowBytes,
+  lastStreamIdMax,
+  readUint32,
+} from './protocol.js';
+import { ReceiveWindow } from './receive-window.js';
+import { areTrailers, requestHeaders } from './request-headers.js';
+import { Sender } from './sender.js';
+import type { ServerStream } from './server-stream.js';
+import { decodeSettings, ownSettings } from './settings.js';
+import { Stream, type StreamOwner } from './stream.js';
+
+export interface SessionParts {
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  /** Grants the memory for wide windows. */
+  readonly budget: Pick<ByteBudget, 'take' | 'give'>;
+  /** Time in which the peer must have sent its settings, the only thing that it must send. */
+  readonly settingsMilliseconds: number;
+  /** Shared by all sessions. */
+  readonly openStreams: OpenStreams;
+  readonly onStream: (stream: ServerStream) => void;
+  /** Gets unexpected exceptions. One from a stream's listener resets that stream; any other ends the connection. */
+  readonly onException: (error: unknown) => void;
+}
+
+const noBytes = new Uint8Array(0);
+const probe = Uint8Array.from({ length: 8 }, (_, index) => index);
+const headersTooLarge = new HeaderBlock({ ':status': 431 });
+const methodNotAllowed = new HeaderBlock({ ':status': 405 });
+
+export class Session {
+  readonly #parts: SessionParts;
+  readonly #socket: Socket;
+  readonly #writer: FrameWriter;
+  readonly #sender: Sender;
+  readonly #owner: StreamOwner;
+  readonly #streams = new Map<number, Stream>();
+  readonly #window = new ReceiveWindow(limits.sessionWindowBytes);
+  readonly #headerFrames = new HeaderFrames();
+  readonly #headerDecoder = new HeaderDecoder();
+  readonly #patience: Patience;
+  readonly #cancelSettingsTimeout: () => void;
+  #cancelWatch = () => {};
+  #hasSettings = false;
+  #lastStreamId = 0;
+  /**
+   * The latest streams that we have reset: frames for them may still be on their way. As many as the peer may have open are enough:
+   * before it opens another, it has read that an earlier one is over, and sends nothing more for that.
+   */
+  readonly #ownResets = new Set<number>();
+  /** Streams that the peer has reset, or has made us reset. */
+  #brokenCount = 0;
+  /** Where the frame of DATA that is coming in belongs; undefined for bytes that nobody wants. */
+  #dataStream: Stream | undefined;
+  #dataIsEnd = false;
+  #isDraining = false;
+  /** Further streams are refused. */
+  #isClosing = false;
+  /** Nothing that still comes is read. */
+  #isOver = false;
+  /** Whether bytes have moved in either direction since the last look. */
+  #hasMoved = true;
+  #isProbed = false;
+
+  constructor(socket: Socket, parts: SessionParts) {
+    this.#parts = parts;
+    this.#socket = socket;
+    this.#writer = new FrameWriter(socket);
+    this.#patience = new Patience(parts.clock);
+    this.#sender = new Sender(this.#writer, this.#patience);
+    this.#owner = {
+      ...{ socket, writer: this.#writer, sender: this.#sender, budget: parts.budget },
+      reset: (stream, code) => {
+        this.#writeReset(stream.id, code);
+        this.#forget(stream);
+        if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countBroken(stream);
+      },
+      forget: (stream) => this.#forget(stream),
+      onException: parts.onException,
+    };
+    const reader = new FrameReader({
+      frame: (type, flags, streamId, payload) => this.#frame(type, flags, streamId, payload),
+      dataBegins: (flags, streamId, length) => this.#beginData(flags, streamId, length),
+      data: (piece) => this.#dataStream?.receive(piece),
+      dataEnds: () => this.#endData(),
+    });
+    socket.on('data', (chunk: Buffer) => this.#read(reader, chunk));
+    socket.on('drain', () => {
+      this.#hasMoved = true;
+      socket.resume();
+      this.#sender.flush();
+    });
+    // A `close` follows.
+    socket.on('error', () => {});
+    socket.on('close', () => this.#closed());
+    this.#cancelSettingsTimeout = parts.clock.after(parts.settingsMilliseconds, () => socket.destroy());
+    this.#watch();
+    this.#writer.frame(frameTypes.settings, 0, 0, ownSettings);
+    this.#writer.windowUpdate(0, limits.sessionWindowBytes - initialWindowBytes);
+    this.#sender.schedule();
+  }
+
+  /** Has the peer open no more streams, and ends the connection after the last one. */
+  drain(): void {
+    if (this.#isDraining || this.#isOver) return;
+    this.#isDraining = true;
+    // Streams that the peer has opened by now may still be on their way. They are when it answers.
+    this.#writer.goAway(lastStreamIdMax, errorCodes.noError);
+    this.#ping();
+    this.#parts.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
+  }
+
+  #refuseStreams(): void {
+    if (this.#isClosing || this.#isOver) return;
+    this.#isClosing = true;
+    this.#writer.goAway(this.#lastStreamId, errorCodes.noError);
+    this.#sender.schedule();
+    if (this.#streams.size === 0) this.#end();
+  }
+
+  #ping(): void {
+    this.#writer.frame(frameTypes.ping, 0, 0, probe);
+    this.#sender.schedule();
+  }
+
+  /**
+   * Sends what is left to be sent, and ends the connection. Closing it while the peer still sends would destroy what is on its
+   * way there. So the peer is to close it, unless it is silent for so long.
+   */
+  #end(silentMilliseconds: number = limits.lastWordsMillisecondsMax): void {
+    this.#isOver = true;
+    this.#sender.flush();
+    this.#writer.send();
+    const wait = () => {
+      const { bytesRead } = this.#socket;
+      this.#parts.clock.after(silentMilliseconds, () => {
+        if (this.#socket.bytesRead === bytesRead) this.#socket.destroy();
+        else wait();
+      });
+    };
+    this.#socket.end(wait);
+    this.#socket.resume();
+  }
+
+  #fail({ code, message }: ConnectionError): void {
+    this.#writer.goAway(this.#lastStreamId, code, message);
+    this.#end();
+    this.#closeStreams();
+  }
+
+  #closed(): void {
+    this.#isOver = true;
+    this.#cancelSettingsTimeout();
+    this.#cancelWatch();
+    this.#closeStreams();
+  }
+
+  #closeStreams(): void {
+    const streams = [...this.#streams.values()];
+    this.#streams.clear();
+    for (const stream of streams) this.#close(stream);
+  }
+
+  #close(stream: Stream): void {
+    this.#parts.openStreams.close();
+    stream.close();
+  }
+
+  /**
+   * Ends a connection that nobody uses, and one whose peer takes nothing, or does not even answer. Looks seldom: a peer is found
+   * silent after once to three times the time between two looks. Also resets the streams that have stalled.
+   */
+  #watch(): void {
+    this.#cancelWatch = this.#parts.clock.after(limits.silentSessionMilliseconds, () => {
+      for (const stream of this.#streams.values()) stream.resetIfStalled();
+      if (this.#hasMoved) this.#isProbed = false;
+      else if (this.#isProbed || this.#isOver) this.#socket.destroy();
+      else if (this.#streams.size === 0 && !this.#isDraining) this.drain();
+      else {
+        this.#isProbed = true;
+        this.#ping();
+      }
+      this.#hasMoved = false;
+      this.#watch();
+    });
+  }
+
+  #read(reader: FrameReader, chunk: Buffer): void {
+    if (this.#isOver) return;
+    this.#hasMoved = true;
+    try {
+      reader.read(chunk);
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) this.#parts.onException(error);
+      this.#fail(
+        error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
+      );
+    }
+    // Who takes no answers gets to ask nothing more.
+    const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > limits.unsentSessionBytesMax;
+    if (isHeldUp && !this.#isOver) this.#socket.pause();
+  }
+
+  #frame(type: number, flags: number, streamId: number, payload: Buffer): void {
+    if (this.#isOver) return;
+    this.#refuseInterruption(type, streamId);
+    switch (type) {
+      case frameTypes.data: {
+        // Only those with padding come this way.
+        const bytes = withoutPadding(payload);
+        this.#beginData(flags, streamId, payload.length);
+        this.#dataStream?.taken(payload.length - bytes.length);
+        this.#dataStream?.receive(bytes);
+        this.#endData();
+        return;
+      }
+      case frameTypes.headers:
+        if (streamId % 2 === 0) throw new ConnectionError(errorCodes.protocolError, 'no client opens such a stream');
+        this.#headers(this.#headerFrames.begin(flags, streamId, payload));
+        return;
+      case frameTypes.continuation:
+        this.#headers(this.#headerFrames.continue(flags, payload));
+        return;
+      case frameTypes.resetStream:
+        this.#receiveReset(streamId, payload);
+        return;
+      case frameTypes.windowUpdate:
+        this.#widen(streamId, payload);
+        return;
+      case frameTypes.pushPromise:
+        throw new ConnectionError(errorCodes.protocolError, 'clients push nothing');
+    }
+    this.#patience.spend();
+    switch (type) {
+      case frameTypes.priority:
+        if (streamId === 0) throw new ConnectionError(errorCodes.protocolError, 'the connection has no priority');
+        if (payload.length !== 5) throw new ConnectionError(errorCodes.frameSizeError, 'a priority has 5 bytes');
+        refuseSelfDependence(streamId, payload);
+        return;
+      case frameTypes.settings:
+        refuseStream(streamId, 'settings');
+        this.#settings(flags, payload);
+        return;
+      case frameTypes.ping:
+        refuseStream(streamId, 'a ping');
+        if (payload.length !== 8) throw new ConnectionError(errorCodes.frameSizeError, 'a ping has 8 bytes');
+        if ((flags & frameFlags.ack) === 0) this.#answer(frameTypes.ping, payload);
+        else if (this.#isDraining) this.#refuseStreams();
+        return;
+      case frameTypes.goAway:
+        refuseStream(streamId, 'a farewell');
+        return;
+    }
+    // Frames of other types are extensions that we do not know.
+  }
+
+  #refuseInterruption(type: number, streamId: number): void {
+    const { openStreamId } = this.#headerFrames;
+    if (openStreamId !== undefined && (type !== frameTypes.continuation || streamId !== openStreamId)) {
+      throw new ConnectionError(errorCodes.protocolError, 'headers were interrupted');
+    }
+    if (!this.#hasSettings && type !== frameTypes.settings) {
+      throw new ConnectionError(errorCodes.protocolError, 'settings come first');
+    }
+  }
+
+  #answer(type: number, payload: Uint8Array): void {
+    this.#writer.frame(type, frameFlags.ack, 0, payload);
+    this.#sender.schedule();
+  }
+
+  #settings(flags: number, payload: Buffer): void {
+    if ((flags & frameFlags.ack) !== 0) {
+      if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'an acknowledgement says nothing');
+      return;
+    }
+    const { initialWindow, frameBytesMax, tableBytes } = decodeSettings(payload);
+    if (frameBytesMax !== undefined) this.#sender.frameBytesMax = frameBytesMax;
+    if (tableBytes !== undefined) this.#writer.limitTable(tableBytes);
+    if (initialWindow !== undefined) {
+      const more = initialWindow - this.#sender.initialWindow;
+      this.#sender.initialWindow = initialWindow;
+      for (const stream of this.#streams.values()) stream.widenPeer(more);
+    }
+    this.#hasSettings = true;
+    this.#cancelSettingsTimeout();
+    this.#answer(frameTypes.settings, noBytes);
+  }
+
+  #widen(streamId: number, payload: Buffer): void {
+    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'a window update has 4 bytes');
+    const bytes = readUint32(payload, 0) & 0x7fffffff;
+    if (bytes < limits.windowUpdateBytesMin) this.#patience.spend();
+    if (streamId === 0) {
+      if (bytes === 0) throw new ConnectionError(errorCodes.protocolError, 'a window is widened by nothing');
+      this.#sender.widen(bytes);
+      return;
+    }
+    this.#refuseIdle(streamId);
+    const stream = this.#streams.get(streamId);
+    if (bytes === 0) stream?.reset(errorCodes.protocolError);
+    else stream?.widenPeer(bytes);
+  }
+
+  #receiveReset(streamId: number, payload: Buffer): void {
+    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'a reset has 4 bytes');
+    this.#refuseIdle(streamId);
+    this.#patience.spend();
+    const stream = this.#streams.get(streamId);
+    if (stream === undefined) return;
+    this.#forget(stream);
+    this.#countBroken(stream);
+  }
+
+  /**
+   * What was begun for such a stream may still be under way, and counts no more. So after many of them the peer has to open
+   * another connection; other streams of this one do not suffer. For an upload that was answered early, nothing is under way.
+   */
+  #countBroken({ isAnswered }: Stream): void {
+    if (!isAnswered && ++this.#brokenCount === limits.streamResetsCountMax) this.drain();
+  }
+
+  /** May be called again. */
+  #forget(stream: Stream): void {
+    if (!this.#streams.delete(stream.id)) return;
+    this.#close(stream);
+    // The peer may still have to receive a whole answer.
+    if (this.#isClosing && this.#streams.size === 0 && !this.#isOver) this.#end(limits.lingerSilentMilliseconds);
+  }
+
+  #refuseIdle(streamId: number): void {
+    if (streamId === 0 || streamId > this.#lastStreamId || streamId % 2 === 0) {
+      throw new ConnectionError(errorCodes.protocolError, `there is no stream ${streamId}`);
+    }
+  }
+
+  #beginData(flags: number, streamId: number, length: number): void {
+    if (this.#isOver) return;
+    this.#refuseInterruption(frameTypes.data, streamId);
+    this.#refuseIdle(streamId);
+    if (!this.#window.receive(length)) throw new ConnectionError(errorCodes.flowControlError, 'too many bytes came');
+    // What streams hold is bounded by their own windows.
+    const more = this.#window.take(length);
+    if (more > 0) {
+      this.#writer.windowUpdate(0, more);
+      this.#sender.schedule();
+    }
+    this.#dataIsEnd = (flags & frameFlags.endStream) !== 0;
+    if (length === 0 && !this.#dataIsEnd) this.#patience.spend();
+    const stream = this.#openStream(streamId);
+    this.#dataStream = stream?.admits(length) ? stream : undefined;
+  }
+
+  #endData(): void {
+    const stream = this.#dataStream;
+    this.#dataStream = undefined;
+    if (this.#dataIsEnd) stream?.receiveEnd();
+  }
+
+  /** The stream, if it still takes something from the peer. Undefined for one that we have reset. */
+  #openStream(streamId: number): Stream | undefined {
+    const stream = this.#streams.get(streamId);
+    if (stream !== undefined && !stream.hasEnded) return stream;
+    if (this.#ownResets.has(streamId)) return undefined;
+    throw new ConnectionError(errorCodes.streamClosed, `stream ${streamId} has ended`);
+  }
+
+  #headers(block: ReceivedBlock | undefined): void {
+    if (block === undefined) return;
+    const { streamId, isEnd, bytes } = block;
+    const headers = this.#headerDecoder.decode(bytes);
+    if (streamId <= this.#lastStreamId) {
+      const stream = this.#openStream(streamId);
+      // Nobody here is interested in trailers of requests.
+      if (isEnd && headers !== undefined && areTrailers(headers)) stream?.receiveEnd();
+      else stream?.reset(errorCodes.protocolError);
+      return;
+    }
+    this.#lastStreamId = streamId;
+    const request = headers === undefined ? {} : requestHeaders(headers);
+    if (request === undefined || this.#isClosing || !this.#parts.openStreams.open(this.#streams.size)) {
+      this.#patience.spend();
+      this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
+      return;
+    }
+    const stream = new Stream(this.#owner, streamId, request);
+    this.#streams.set(streamId, stream);
+    if (headers === undefined) refuse(stream, headersTooLarge);
+    else if (request[':method'] === 'CONNECT') refuse(stream, methodNotAllowed);
+    else this.#parts.onStream(stream);
+    if (isEnd) stream.receiveEnd();
+  }
+
+  #writeReset(streamId: number, code: ErrorCode): void {
+    this.#writer.resetStream(streamId, code);
+    this.#sender.schedule();
+    this.#ownResets.add(streamId);
+    if (this.#ownResets.size <= limits.streamsPerSessionCountMax) return;
+    const [oldest] = this.#ownResets;
+    this.#ownResets.delete(oldest!);
+  }
+}
+
+function refuse(stream: Stream, head: HeaderBlock): void {
+  stream.respond(head, true);
+  stream.reset(errorCodes.noError);
+}
+
+function refuseStream(streamId: number, what: string): void {
+  if (streamId !== 0) throw new ConnectionError(errorCodes.protocolError, `${what} came on a stream`);
+}

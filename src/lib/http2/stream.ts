@@ -1,0 +1,175 @@
+// A stream of a session. Its window begins small, and widens once the stream has brought so much that it is worth it, if the
+// budget grants the memory.
+
+import type { Socket } from 'node:net';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { limits } from '../../base/limits.js';
+import type { FrameWriter } from './frame-writer.js';
+import type { HeaderBlock } from './header-block.js';
+import { type ErrorCode, errorCodes, windowBytesMax } from './protocol.js';
+import { ReceiveWindow } from './receive-window.js';
+import type { RequestHeaders } from './request-headers.js';
+import { OutgoingBody, type Sender } from './sender.js';
+import type { ServerStream, StreamListener } from './server-stream.js';
+
+/** What a stream needs of its session. */
+export interface StreamOwner {
+  readonly socket: Socket;
+  readonly writer: FrameWriter;
+  readonly sender: Sender;
+  readonly budget: Pick<ByteBudget, 'take' | 'give'>;
+  /** Tells the peer that the stream is over, and forgets it. */
+  reset(stream: Stream, code: ErrorCode): void;
+  /** Forgets a stream that has ended on both sides. */
+  forget(stream: Stream): void;
+  onException(error: unknown): void;
+}
+
+const extraWindowBytes = limits.wideStreamWindowBytes - limits.streamWindowBytes;
+
+/** Of a stream that nobody listens to, only the window matters. */
+const nobody: StreamListener = { data: () => {}, end: () => {}, closed: () => {} };
+
+export class Stream implements ServerStream {
+  isClosed = false;
+  isAnswered = false;
+  /** The whole request has come. */
+  hasEnded = false;
+  readonly #owner: StreamOwner;
+  readonly #body: OutgoingBody;
+  readonly #window = new ReceiveWindow(limits.streamWindowBytes);
+  #isWide = false;
+  #takenBytes = 0;
+  /** How many bytes are still to come, where the request says so. */
+  #announcedBytes: number | undefined;
+  #listener = nobody;
+  #receivedBytes = 0;
+  /** The bytes that had moved at the last check, if the stream was waiting for the peer then. */
+  #waitingAtBytes: number | undefined;
+
+  constructor(
+    owner: StreamOwner,
+    readonly id: number,
+    readonly headers: RequestHeaders,
+  ) {
+    this.#owner = owner;
+    this.#body = new OutgoingBody(id, owner.sender.initialWindow, () => {
+      this.isAnswered = true;
+      if (this.hasEnded) owner.forget(this);
+    });
+    const length = headers['content-length'];
+    if (length !== undefined) this.#announcedBytes = /^\d{1,16}$/.test(length) ? Number(length) : Number.NaN;
+  }
+
+  get socket(): Socket {
+    return this.#owner.socket;
+  }
+
+  listen(listener: StreamListener): void {
+    this.#listener = listener;
+  }
+
+  taken(bytes: number): void {
+    if (this.hasEnded || this.isClosed) return;
+    this.#takenBytes += bytes;
+    let more = this.#window.take(bytes);
+    if (more === 0) return;
+    if (!this.#isWide && this.#takenBytes >= limits.earnedWindowBytes) {
+      this.#isWide = this.#owner.budget.take(extraWindowBytes, limits.unprovenBudgetBytes);
+      if (this.#isWide) more += this.#window.widen(extraWindowBytes);
+    }
+    this.#owner.writer.windowUpdate(this.id, more);
+    this.#owner.sender.schedule();
+  }
+
+  respond(head: HeaderBlock, isEnd = false): void {
+    if (this.isClosed || this.#body.end !== undefined) return;
+    this.#owner.writer.headers(this.id, head.bytes, isEnd);
+    this.#owner.sender.schedule();
+    if (!isEnd) return;
+    this.#body.end = null;
+    this.#body.ended();
+  }
+
+  write(bytes: Uint8Array, sent?: () => void): void {
+    if (bytes.length === 0 || this.isClosed || this.#body.end !== undefined) {
+      if (sent !== undefined) queueMicrotask(sent);
+      return;
+    }
+    this.#body.pieces.push({ bytes, sent });
+    this.#owner.sender.proceed(this.#body);
+  }
+
+  end(trailers: HeaderBlock | undefined, sent?: () => void): void {
+    if (this.isClosed || this.#body.end !== undefined) return;
+    this.#body.end = trailers ?? null;
+    this.#body.sent = sent;
+    this.#owner.sender.proceed(this.#body);
+  }
+
+  reset(code: ErrorCode): void {
+    if (!this.isClosed) this.#owner.reset(this, code);
+  }
+
+  /** The peer takes so many more bytes, or fewer. `flowControlError` for the stream when that is too much. */
+  widenPeer(bytes: number): void {
+    this.#body.window += bytes;
+    if (this.#body.window > windowBytesMax) this.reset(errorCodes.flowControlError);
+    else this.#owner.sender.proceed(this.#body);
+  }
+
+  /** Counts the payload of a frame. Returns whether it is wanted. */
+  admits(frameBytes: number): boolean {
+    const isAllowed = this.#window.receive(frameBytes);
+    if (!isAllowed) this.reset(errorCodes.flowControlError);
+    return isAllowed;
+  }
+
+  receive(piece: Buffer): void {
+    if (this.isClosed) return;
+    this.#receivedBytes += piece.length;
+    if (this.#announcedBytes !== undefined) this.#announcedBytes -= piece.length;
+    if (this.#announcedBytes !== undefined && !(this.#announcedBytes >= 0)) this.reset(errorCodes.protocolError);
+    else this.#tell('data', piece);
+  }
+
+  receiveEnd(): void {
+    if (this.isClosed) return;
+    if (this.#announcedBytes !== undefined && this.#announcedBytes !== 0) {
+      this.reset(errorCodes.protocolError);
+      return;
+    }
+    this.hasEnded = true;
+    this.#tell('end');
+    if (this.isAnswered) this.#owner.forget(this);
+  }
+
+  /**
+   * Resets the stream if it has waited for the peer since the last call and no byte has moved. The stream waits while the peer does not
+   * take the response, or does not end a request whose response is complete.
+   */
+  resetIfStalled(): void {
+    const movedBytes = this.#receivedBytes + this.#body.sentBytes;
+    const isWaiting = this.isAnswered || this.#body.pieces.length > 0;
+    if (isWaiting && movedBytes === this.#waitingAtBytes)
+      this.reset(this.isAnswered ? errorCodes.noError : errorCodes.cancel);
+    this.#waitingAtBytes = isWaiting ? movedBytes : undefined;
+  }
+
+  /** To be called once, by the owner. */
+  close(): void {
+    this.isClosed = true;
+    if (this.#isWide) this.#owner.budget.give(extraWindowBytes);
+    this.#owner.sender.drop(this.#body);
+    this.#tell('closed');
+  }
+
+  #tell(event: keyof StreamListener, piece?: Buffer): void {
+    try {
+      this.#listener[event](piece!);
+    } catch (error) {
+      this.#owner.onException(error);
+      this.reset(errorCodes.internalError);
+    }
+  }
+}

@@ -1,0 +1,339 @@
+// A LevelDB that loses no answered write, also after a write has failed.
+// Writes run one after the other, and are durable when answered.
+//
+// After a failed write LevelDB's log may end in the middle of a record, and anything written behind that is
+// lost at the next opening; an error in LevelDB's background work lasts until then, too. So nothing more is
+// written until the database has been closed, opened again, and checked: it must hold every answered write,
+// and nothing of the failed one. This is tried at once, with every later write, and from time to time. The
+// database is closed only when the disk has room to open it again; until then reads go on.
+
+import { basename } from 'node:path';
+import { Level } from 'level';
+import { type Clock, sleep, systemClock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { systemCode } from '../../base/node/system-error.js';
+import { levelError } from './level-error.js';
+import { damagedChanges } from './level-files.js';
+import { type LevelChange, type LevelRows, RefusedRows, requireRoomToOpen } from './level-recovery.js';
+
+type Snapshot = ReturnType<LevelRows['snapshot']>;
+
+export interface LevelDbOptions {
+  readonly clock?: Clock;
+  /** Called before the database is opened again after a failure; frees disk space that is reserved for that. */
+  readonly makeRoom?: (() => Promise<void>) | undefined;
+  /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
+  readonly onTrouble?: ((error: CairnError | undefined) => void) | undefined;
+  /** Creates the database; tests pass one that fails. */
+  readonly create?: ((directory: string) => LevelRows) | undefined;
+}
+
+export type LevelRow = [key: Uint8Array, value: Uint8Array];
+
+export interface LevelRange {
+  readonly gt?: Uint8Array;
+  readonly gte?: Uint8Array;
+  readonly lt?: Uint8Array;
+  /** True by default. If false, all values are empty and are not read. */
+  readonly values?: boolean;
+}
+
+const noBytes = new Uint8Array(0);
+
+/** Reads rows in order, in the state at the first call of `next`. One call at a time. */
+export interface LevelCursor {
+  /** At most `count` rows; none only at the end. */
+  next(count: number): Promise<LevelRow[]>;
+  close(): Promise<void>;
+}
+
+export interface LevelReader {
+  /** One answer for each key, in order. */
+  getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
+  cursor(range: LevelRange): LevelCursor;
+}
+
+/** Puts a row, or deletes it if the value is undefined. The last change of a key counts. */
+export type SetRow = (key: Uint8Array, value: Uint8Array | undefined) => void;
+/** Sets the changes of a write. May read the database, and may be called again after a failure. */
+export type FillBatch = (set: SetRow) => Promise<void> | void;
+
+/** The state after a failed write. */
+interface Trouble {
+  error: CairnError;
+  readonly rows: RefusedRows;
+  /** The database is not opened again before this time of the monotonic clock. */
+  pausedUntil: number;
+}
+
+export class LevelDb implements LevelReader {
+  readonly #directory: string;
+  readonly #name: string;
+  readonly #options: LevelDbOptions;
+  readonly #clock: Clock;
+  #db: LevelRows;
+  #writing: Promise<void> = Promise.resolve();
+  /** The last change of the last successful write. */
+  #lastChange: LevelChange | undefined;
+  #trouble: Trouble | undefined;
+  #reopening: Promise<void> | undefined;
+  /** Cursors and snapshots in use. */
+  #readers = 0;
+  #onQuiet = () => {};
+  #isClosed = false;
+
+  private constructor(directory: string, name: string, options: LevelDbOptions, db: LevelRows) {
+    this.#directory = directory;
+    this.#name = name;
+    this.#options = options;
+    this.#clock = options.clock ?? systemClock;
+    this.#db = db;
+  }
+
+  /**
+   * Opens the database, and creates it if there is none. Messages of errors begin with its
+   * name: `unavailable` while another process has it open, `corrupt` when it is damaged.
+   */
+  static async open(directory: string, name: string, options: LevelDbOptions = {}): Promise<LevelDb> {
+    await refuseDamagedChanges(directory, name);
+    const open = () => openRows(directory, name, options);
+    const db = await open().catch(async (error: CairnError) => {
+      if (options.makeRoom === undefined || error.code === 'corrupt' || error.code === 'unavailable') throw error;
+      await options.makeRoom();
+      return open();
+    });
+    return new LevelDb(directory, name, options, db);
+  }
+
+  getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#getMany(keys, undefined);
+  }
+
+  #getMany(keys: readonly Uint8Array[], snapshot: Snapshot | undefined): Promise<(Uint8Array | undefined)[]> {
+    return this.#read((db) => db.getMany([...keys], { snapshot }));
+  }
+
+  /** Reads the row synchronously. `unavailable` while the database is being opened again. */
+  getNow(key: Uint8Array): Uint8Array | undefined {
+    try {
+      return this.#db.getSync(key);
+    } catch (error) {
+      throw this.#failure(error);
+    }
+  }
+
+  cursor(range: LevelRange): LevelCursor {
+    return this.#cursor(range, undefined);
+  }
+
+  #cursor(range: LevelRange, snapshot: Snapshot | undefined): LevelCursor {
+    const begin = (db: LevelRows) => {
+      const begun = db.iterator<Uint8Array, Uint8Array>({ snapshot, ...range });
+      this.#readers++;
+      return begun;
+    };
+    let iterator: ReturnType<typeof begin> | undefined;
+    return {
+      next: (count) =>
+        this.#read(async (db) => {
+          iterator ??= begin(db);
+          const rows = await iterator.nextv(count);
+          return range.values === false ? rows.map(([key]): LevelRow => [key, noBytes]) : rows;
+        }),
+      close: async () => {
+        if (iterator === undefined) return;
+        await iterator.close();
+        this.#leave();
+      },
+    };
+  }
+
+  /** The first `count` rows of the range. */
+  async list(range: LevelRange, count: number): Promise<LevelRow[]> {
+    const cursor = this.cursor(range);
+    const found: LevelRow[] = [];
+    try {
+      while (found.length < count) {
+        const rows = await cursor.next(count - found.length);
+        if (rows.length === 0) break;
+        found.push(...rows);
+      }
+      return found;
+    } finally {
+      await cursor.close();
+    }
+  }
+
+  /** A snapshot of the current rows. The caller must close it. */
+  async snapshot(): Promise<LevelReader & { close(): Promise<void> }> {
+    const snapshot = await this.#read(async (db) => db.snapshot());
+    this.#readers++;
+    return {
+      getMany: (keys) => this.#getMany(keys, snapshot),
+      cursor: (range) => this.#cursor(range, snapshot),
+      close: async () => {
+        await snapshot.close();
+        this.#leave();
+      },
+    };
+  }
+
+  #leave(): void {
+    if (--this.#readers === 0) this.#onQuiet();
+  }
+
+  async #read<T>(work: (db: LevelRows) => Promise<T>): Promise<T> {
+    if (this.#reopening !== undefined) await this.#reopening;
+    try {
+      return await work(this.#db);
+    } catch (error) {
+      throw this.#failure(error);
+    }
+  }
+
+  #failure(error: unknown): CairnError {
+    const couldNotOpen = this.#db.status === 'closed' && !this.#isClosed;
+    return couldNotOpen && this.#trouble ? this.#trouble.error : levelError(error, this.#name);
+  }
+
+  /** Makes all changes or none. */
+  write(fill: FillBatch): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#trouble === undefined && (await this.#attempt(fill))) return;
+      await this.#mend();
+      if (await this.#attempt(fill)) return;
+      this.#pause();
+      throw this.#trouble!.error;
+    });
+  }
+
+  async close(): Promise<void> {
+    await this.#inTurn(async () => {
+      this.#isClosed = true;
+      await this.#db.close();
+    });
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#writing.then(work);
+    this.#writing = done.catch(() => {});
+    return done;
+  }
+
+  /** False when LevelDB failed to write; `#trouble` is set then. */
+  async #attempt(fill: FillBatch): Promise<boolean> {
+    const changes: LevelChange[] = [];
+    let batch: ReturnType<LevelRows['batch']> | undefined;
+    try {
+      const filled = this.#db.batch();
+      batch = filled;
+      await fill((key, value) => {
+        if (value === undefined) filled.del(key);
+        else filled.put(key, value);
+        changes.push({ key, value });
+      });
+    } catch (error) {
+      await batch?.close();
+      throw this.#failure(error);
+    }
+    try {
+      await batch.write({ sync: true });
+    } catch (error) {
+      this.#begin(levelError(error, this.#name), changes);
+      return false;
+    }
+    this.#lastChange = changes.at(-1) ?? this.#lastChange;
+    return true;
+  }
+
+  #begin(error: CairnError, changes: readonly LevelChange[]): void {
+    this.#trouble = { error, rows: new RefusedRows(changes, this.#lastChange), pausedUntil: 0 };
+    this.#options.onTrouble?.(error);
+    void this.#mendByItself();
+  }
+
+  async #mendByItself(): Promise<void> {
+    const trouble = this.#trouble;
+    while (this.#trouble === trouble) {
+      await sleep(this.#clock, limits.diskRetryMilliseconds);
+      if (this.#isClosed) return;
+      await this.#inTurn(() => this.#mend()).catch(() => {});
+    }
+  }
+
+  #pause(): void {
+    if (this.#trouble) this.#trouble.pausedUntil = this.#clock.monotonic() + limits.diskRetryMilliseconds;
+  }
+
+  /** Opens the database again after a failed write. Throws that write's error, or a newer one, if this is impossible. */
+  async #mend(): Promise<void> {
+    const trouble = this.#trouble;
+    if (trouble === undefined) return;
+    if (trouble.error.code === 'corrupt' || this.#clock.monotonic() < trouble.pausedUntil) throw trouble.error;
+    try {
+      await this.#options.makeRoom?.();
+      await requireRoomToOpen(this.#directory);
+      await this.#quiet();
+      await this.#reopen(trouble.rows);
+    } catch (error) {
+      trouble.error = levelError(error, this.#name);
+      throw trouble.error;
+    }
+    this.#trouble = undefined;
+    this.#options.onTrouble?.(undefined);
+  }
+
+  /**
+   * Waits for open cursors and snapshots, for a limited time, since new
+   * ones keep coming. Those still open then fail with `unavailable`.
+   */
+  async #quiet(): Promise<void> {
+    if (this.#readers === 0) return;
+    const quiet = new AbortController();
+    this.#onQuiet = () => quiet.abort();
+    await sleep(this.#clock, limits.levelQuietMillisecondsMax, quiet.signal);
+  }
+
+  async #reopen(rows: RefusedRows): Promise<void> {
+    await rows.remember(this.#db);
+    const reopened = this.#db.close().then(async () => {
+      const db = await openRows(this.#directory, this.#name, this.#options);
+      try {
+        await rows.takeBack(db);
+      } catch (error) {
+        await db.close();
+        throw error;
+      }
+      this.#db = db;
+    });
+    this.#reopening = reopened.catch(() => this.#pause());
+    try {
+      await reopened;
+    } finally {
+      this.#reopening = undefined;
+    }
+  }
+}
+
+/** LevelDB itself would pass over them in silence, and so lose changes that were answered. */
+async function refuseDamagedChanges(directory: string, name: string): Promise<void> {
+  const flaw = await damagedChanges(directory).catch((error: unknown) => {
+    // There is no database yet, or opening it will say what is wrong with the disk.
+    if (systemCode(error) !== undefined) return undefined;
+    throw error;
+  });
+  if (flaw === undefined) return;
+  throw new CairnError('corrupt', `${name} in ${directory} is damaged: ${basename(flaw.path)}: ${flaw.what}`);
+}
+
+async function openRows(directory: string, name: string, { create }: LevelDbOptions): Promise<LevelRows> {
+  const db: LevelRows = create?.(directory) ?? new Level(directory, { keyEncoding: 'view', valueEncoding: 'view' });
+  try {
+    await db.open();
+    return db;
+  } catch (error) {
+    await db.close();
+    throw levelError(error, `${name} in ${directory}`);
+  }
+}

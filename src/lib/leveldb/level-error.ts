@@ -1,0 +1,92 @@
+// Turns LevelDB's errors into `CairnError`s. LevelDB reports a system error as a line of text, `IO error: PATH: WORDS`, whose
+// words come from the C library and differ between systems. So the words are not read: the cause is found by looking at the disk.
+
+import fs from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { errorCodeOf, systemCode } from '../../base/node/system-error.js';
+
+const closed: ReadonlySet<unknown> = new Set([
+  'LEVEL_DATABASE_NOT_OPEN',
+  'LEVEL_ITERATOR_NOT_OPEN',
+  'LEVEL_SNAPSHOT_NOT_OPEN',
+]);
+
+/** The last bytes of every table: kTableMagicNumber in LevelDB's table format. */
+const tableEnd = Buffer.from('57fb808b247547db', 'hex');
+/** As long as the longest file that LevelDB writes, because it removes such a file when writing it fails. */
+const trialBytes = 4 * 1024 * 1024;
+
+/** `what` begins the message. An error that the machine did not cause is damage: a file that is missing or wrong. */
+export function levelError(error: unknown, what: string): CairnError {
+  if (error instanceof CairnError) return error;
+  const cause = rootCause(error);
+  const { code, message } = cause;
+  const failed = (as: ErrorCode, words: string) => new CairnError(as, `${what} ${words}: ${message}`, { cause: error });
+  if (code === 'LEVEL_LOCKED') return failed('unavailable', 'is in use by another process');
+  if (closed.has(code)) return failed('unavailable', 'is closed');
+  const trouble = troubleOf(cause);
+  if (trouble === 'corrupt') return failed(trouble, 'is damaged');
+  return failed(trouble, trouble === 'no_space' ? 'has no space left' : 'cannot be used');
+}
+
+interface Cause {
+  readonly code: unknown;
+  readonly message: string;
+  /** The system's code, if the error came from Node and not from LevelDB. */
+  readonly system: string | undefined;
+}
+
+/** abstract-level wraps an error on opening into one that only says that opening failed. */
+function rootCause(error: unknown): Cause {
+  let root = error;
+  while (root instanceof Error && root.cause instanceof Error) root = root.cause;
+  if (!(root instanceof Error)) return { code: undefined, message: String(root), system: undefined };
+  return { code: 'code' in root ? root.code : undefined, message: root.message, system: systemCode(root) };
+}
+
+function troubleOf({ message, system }: Cause): ErrorCode {
+  if (system !== undefined) return errorCodeOf(system);
+  const [, path] = /^IO error: (.*?)(?:: [^:]*)?$/s.exec(message) ?? [];
+  if (path === undefined || isMissed(path)) return 'corrupt';
+  const refusal = refusalOfWrite(dirname(path));
+  if (refusal !== undefined) return errorCodeOf(refusal);
+  return lacksEnd(path) ? 'corrupt' : 'storage';
+}
+
+/**
+ * Whether a file is missing that should be there, which is damage. LevelDB may instead have failed to create it: then the file
+ * has a proper name, and CURRENT does not refer to it. Tables missing at the opening are reported as damage by LevelDB itself.
+ */
+function isMissed(path: string): boolean {
+  if (fs.existsSync(path) && !path.endsWith('/')) return false;
+  if (!/\/(\d+\.[a-z]+|MANIFEST-\d+|CURRENT|LOCK|LOG)$/.test(path)) return true;
+  const current = join(dirname(path), 'CURRENT');
+  return answerOr(false, () => fs.readFileSync(current, 'latin1') === `${basename(path)}\n`);
+}
+
+/** The system's code for why no file can be written beside LevelDB's; undefined if one can. */
+function refusalOfWrite(directory: string): string | undefined {
+  const trial = join(directory, 'TRIAL');
+  try {
+    fs.writeFileSync(trial, new Uint8Array(trialBytes));
+    return undefined;
+  } catch (error) {
+    return systemCode(error);
+  } finally {
+    answerOr(undefined, () => fs.rmSync(trial, { force: true }));
+  }
+}
+
+/** Whether this is a truncated table: LevelDB reads past its end, and reports that as a system error. */
+function lacksEnd(path: string): boolean {
+  return /\.(ldb|sst)$/.test(path) && answerOr(false, () => !fs.readFileSync(path).subarray(-8).equals(tableEnd));
+}
+
+function answerOr<T>(otherwise: T, look: () => T): T {
+  try {
+    return look();
+  } catch {
+    return otherwise;
+  }
+}

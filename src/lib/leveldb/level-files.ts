@@ -1,0 +1,231 @@
+// Checks the files of a closed LevelDB byte by byte, without opening it: opening changes files, passes over damaged changes in
+// silence, and ends the process over some damaged tables. The formats are those of LevelDB's own doc/table_format.md and
+// doc/log_format.md: tables are blocks, each with a CRC-32C, and a footer; logs and manifests are records, each with one, too.
+
+import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { unsnap } from './snappy.js';
+
+const footerBytes = 48;
+const handlesBytes = 40;
+const tableMagic = 0xdb4775248b80fb57n;
+/** After each block of a table: the kind of compression, and a checksum. */
+const trailerBytes = 5;
+const logBlockBytes = 32_768;
+const recordHeadBytes = 7;
+/** Kinds of records with which a change begins: whole in one record, or the first of several. */
+const beginnings = [1, 2];
+
+export interface LevelFlaw {
+  readonly path: string;
+  readonly what: string;
+  /** In a log of changes: where the first damaged record begins. Everything before it is whole. */
+  readonly at?: number | undefined;
+}
+
+type Flaw = Omit<LevelFlaw, 'path'>;
+
+/**
+ * Without `wasClosed`, the process may have been killed: then the last change of a log may be torn. Files that LevelDB keeps
+ * for people are not looked at.
+ */
+export async function checkLevelFiles(directory: string, wasClosed: boolean): Promise<LevelFlaw[]> {
+  const flaws: LevelFlaw[] = [];
+  const names = await readdir(directory);
+  for (const name of names.sort()) {
+    const path = join(directory, name);
+    const flaw = await flawOf(name, () => readFile(path), names, wasClosed);
+    if (flaw !== undefined) flaws.push({ path, ...flaw });
+  }
+  return flaws;
+}
+
+/**
+ * The first damage in the logs of changes that are not in tables yet, also where the process was killed. LevelDB would leave out
+ * the damaged changes, and some behind them, and go on with what comes later.
+ */
+export async function damagedChanges(directory: string): Promise<LevelFlaw | undefined> {
+  for (const path of await changeLogs(directory)) {
+    const flaw = logFlaw(await readFile(path), false);
+    if (flaw !== undefined) return { path, ...flaw };
+  }
+  return undefined;
+}
+
+/** Paths of the tables in a directory. A table never changes, but LevelDB replaces tables by others. */
+export async function tablesIn(directory: string): Promise<string[]> {
+  return (await readdir(directory)).filter(isTable).map((name) => join(directory, name));
+}
+
+/** Undefined if the table is whole. Throws the system's error if it is gone. */
+export async function damageOfTable(path: string): Promise<string | undefined> {
+  return tableFlaw(await readFile(path));
+}
+
+/** Removes the first damaged change and all later ones, so that the database is as it was before. */
+export async function cutChanges(directory: string): Promise<void> {
+  const damaged = await damagedChanges(directory);
+  if (damaged === undefined) return;
+  const logs = await changeLogs(directory);
+  // The newest first: whenever this is interrupted, the earliest changes are there.
+  for (const path of logs.slice(logs.indexOf(damaged.path) + 1).reverse()) await rm(path);
+  await truncate(damaged.path, damaged.at);
+}
+
+/** In the order in which they were written. */
+async function changeLogs(directory: string): Promise<string[]> {
+  const names = (await readdir(directory)).filter((name) => /^\d+\.log$/.test(name));
+  return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).map((name) => join(directory, name));
+}
+
+/** Fills a directory so that a closed database can be opened there, which changes nothing of the original. */
+export async function copyLevelFiles(from: string, to: string): Promise<void> {
+  for (const name of await readdir(from)) {
+    const path = join(from, name);
+    // LevelDB never changes a table.
+    if (isTable(name)) await symlink(resolve(path), join(to, name));
+    else if (!/^(LOCK|LOG|LOG\.old)$/.test(name)) await copyFile(path, join(to, name));
+  }
+}
+
+const isTable = (name: string) => /\.(ldb|sst)$/.test(name);
+const isLog = (name: string) => /^MANIFEST-|\.log$/.test(name);
+
+async function flawOf(
+  name: string,
+  read: () => Promise<Buffer>,
+  names: readonly string[],
+  wasClosed: boolean,
+): Promise<Flaw | undefined> {
+  if (isTable(name)) {
+    const what = tableFlaw(await read());
+    return what === undefined ? undefined : { what };
+  }
+  if (isLog(name)) return logFlaw(await read(), wasClosed);
+  if (name !== 'CURRENT') return undefined;
+  const [, manifest] = /^(MANIFEST-\d+)\n$/.exec((await read()).toString('latin1')) ?? [];
+  return manifest !== undefined && names.includes(manifest) ? undefined : { what: 'it names no list of tables' };
+}
+
+interface BlockHandle {
+  readonly offset: number;
+  readonly size: number;
+}
+
+function tableFlaw(bytes: Buffer): string | undefined {
+  const footer = bytes.subarray(Math.max(0, bytes.length - footerBytes));
+  if (footer.length < footerBytes || footer.readBigUInt64LE(handlesBytes) !== tableMagic) return 'its end is damaged';
+  const handles = new Reader(footer.subarray(0, handlesBytes));
+  try {
+    for (const handle of [handles.handle(), handles.handle()]) {
+      for (const value of valuesOf(blockAt(bytes, handle))) checkedBlock(bytes, new Reader(value).handle());
+    }
+  } catch (error) {
+    if (error instanceof RangeError) return error.message;
+    throw error;
+  }
+  return handles.rest().some((byte) => byte !== 0) ? 'its end is damaged' : undefined;
+}
+
+function checkedBlock(bytes: Buffer, { offset, size }: BlockHandle): { readonly block: Buffer; readonly kind: number } {
+  const end = offset + size;
+  if (end + trailerBytes > bytes.length) throw new RangeError(`it is too short for its block at ${offset}`);
+  if (bytes.readUInt32LE(end + 1) !== maskedChecksum(bytes.subarray(offset, end + 1))) {
+    throw new RangeError(`its block at ${offset} is damaged`);
+  }
+  return { block: bytes.subarray(offset, end), kind: bytes[end]! };
+}
+
+function blockAt(bytes: Buffer, handle: BlockHandle): Buffer {
+  const { block, kind } = checkedBlock(bytes, handle);
+  return kind === 0 ? block : unsnap(block);
+}
+
+/** The values of a block's entries. Keys share beginnings, but here only their lengths matter. */
+function* valuesOf(block: Buffer): Generator<Buffer> {
+  const restarts = block.readUInt32LE(block.length - 4);
+  const entries = new Reader(block.subarray(0, block.length - 4 - 4 * restarts));
+  while (!entries.isAtEnd) {
+    entries.number();
+    const [keyBytes, valueBytes] = [entries.number(), entries.number()];
+    entries.bytes(keyBytes);
+    yield entries.bytes(valueBytes);
+  }
+}
+
+class Reader {
+  #at = 0;
+
+  constructor(private readonly source: Buffer) {}
+
+  get isAtEnd(): boolean {
+    return this.#at >= this.source.length;
+  }
+
+  number(): number {
+    let value = 0;
+    for (let factor = 1; ; factor *= 128) {
+      const byte = this.bytes(1)[0]!;
+      value += (byte & 127) * factor;
+      // LevelDB writes no byte more than a number needs.
+      if (byte === 0 && factor > 1) throw new RangeError('a number in it is damaged');
+      if (byte < 128) return value;
+    }
+  }
+
+  bytes(length: number): Buffer {
+    if (this.#at + length > this.source.length) throw new RangeError('a block ends too early');
+    this.#at += length;
+    return this.source.subarray(this.#at - length, this.#at);
+  }
+
+  handle(): BlockHandle {
+    return { offset: this.number(), size: this.number() };
+  }
+
+  rest(): Buffer {
+    return this.source.subarray(this.#at);
+  }
+}
+
+function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
+  let flawAt: number | undefined;
+  for (let at = 0; at < bytes.length; ) {
+    const blockEnd = Math.min(bytes.length, at - (at % logBlockBytes) + logBlockBytes);
+    const isFiller = blockEnd - at < recordHeadBytes && blockEnd % logBlockBytes === 0;
+    const end = isFiller ? blockEnd : recordEnd(bytes, at, blockEnd);
+    const isWhole = isFiller ? bytes.subarray(at, end).every((byte) => byte === 0) : isWholeRecord(bytes, at, end);
+    // Each change was durable before the next began. So damage in front of a later change is no torn write.
+    if (flawAt !== undefined && isWhole && !isFiller && beginnings.includes(bytes[at + 6]!)) break;
+    if (!isWhole) flawAt ??= at;
+    at = end ?? blockEnd;
+    if (at === bytes.length && !wasClosed) return undefined;
+  }
+  return flawAt === undefined ? undefined : { what: `its record at ${flawAt} is damaged`, at: flawAt };
+}
+
+/** Where a record ends according to its head; undefined if it cannot end there. */
+function recordEnd(bytes: Buffer, at: number, blockEnd: number): number | undefined {
+  if (at + recordHeadBytes > blockEnd) return undefined;
+  const end = at + recordHeadBytes + bytes.readUInt16LE(at + 4);
+  return end <= blockEnd ? end : undefined;
+}
+
+function isWholeRecord(bytes: Buffer, at: number, end: number | undefined): boolean {
+  return end !== undefined && bytes.readUInt32LE(at) === maskedChecksum(bytes.subarray(at + 6, end));
+}
+
+const polynomial = 0x82f63b78;
+const checksums = Uint32Array.from({ length: 256 }, (_, byte) => {
+  let value = byte;
+  for (let bit = 0; bit < 8; bit++) value = value & 1 ? (value >>> 1) ^ polynomial : value >>> 1;
+  return value;
+});
+
+/** CRC-32C, changed as LevelDB does, since it also takes checksums of bytes that contain checksums. */
+function maskedChecksum(bytes: Uint8Array): number {
+  let crc = 0xffffffff;
+  for (let i = 0; i < bytes.length; i++) crc = checksums[(crc ^ bytes[i]!) & 255]! ^ (crc >>> 8);
+  crc = ~crc >>> 0;
+  return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0;
+}

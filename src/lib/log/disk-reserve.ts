@@ -1,0 +1,174 @@
+// A file of random bytes that holds space back for the moment when the disk is full. It is emptied
+// when work that cannot wait finds no room: work that frees space, such as a deletion, and what
+// databases must write to go on. From then on nothing new is stored until the disk has room for
+// the whole file again. A file that is too short tells the next process that the disk was full.
+
+import { join } from 'node:path';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import type { FileSystem, OpenFile } from './file-system.js';
+
+export interface DiskReserveParts {
+  readonly fs: FileSystem;
+  /** No other process may use it. */
+  readonly directory: string;
+  readonly random: Random;
+  /** Called when the disk becomes full, and when it has room again. */
+  readonly onFull: (isFull: boolean) => void;
+}
+
+export function diskIsFull(): CairnError {
+  return new CairnError('no_space', 'the disk is full: nothing new is stored until something is deleted, or room made');
+}
+
+export class DiskReserve {
+  readonly #parts: DiskReserveParts;
+  readonly #path: string;
+  #heldBytes = 0;
+  #isFull = false;
+  /** How often the reserve was given up. */
+  #lendings = 0;
+  #working: Promise<void> = Promise.resolve();
+
+  private constructor(parts: DiskReserveParts) {
+    this.#parts = parts;
+    this.#path = join(parts.directory, 'reserve');
+  }
+
+  static async open(parts: DiskReserveParts): Promise<DiskReserve> {
+    const reserve = new DiskReserve(parts);
+    const { usualBytes, freeBytes } = await reserve.#space();
+    const file = await parts.fs.open(reserve.#path, 'read');
+    if (file !== undefined) {
+      reserve.#heldBytes = await file.size().finally(() => file.close());
+      if (reserve.#heldBytes < usualBytes) reserve.#setFull(true);
+    }
+    // If the disk has plenty of space, the reserve is written later, so that the start need not wait for it.
+    if (reserve.isFull || freeBytes < limits.reserveSoonFactor * usualBytes) await reserve.refill();
+    return reserve;
+  }
+
+  /** Whether the reserve was given up and has not been restored yet. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** Throws `no_space` while the disk is full; called before anything new is stored. */
+  refuseWhenFull(): void {
+    if (this.#isFull) throw diskIsFull();
+  }
+
+  /** Runs work that cannot wait. If the disk has no room for it, gives up the reserve and runs it again. */
+  async spend<T>(work: () => Promise<T>): Promise<T> {
+    const before = this.#lendings;
+    try {
+      return await work();
+    } catch (error) {
+      if (errorCode(error) !== 'no_space') throw error;
+      await this.lend();
+      if (this.#lendings === before) throw error;
+      return work();
+    }
+  }
+
+  /**
+   * How many bytes could be written without the reserve, and with it.
+   * Room is scarce when less is free than the reserve usually takes.
+   */
+  async room(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
+    const { usualBytes, freeBytes } = await this.#space();
+    return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
+  }
+
+  /** Gives up the reserve. */
+  lend(): Promise<void> {
+    return this.#inTurn(async () => {
+      const isLent = this.#isFull && this.#heldBytes === 0;
+      if (isLent || (await this.#space()).usualBytes === 0) return;
+      await this.#resize(0);
+      this.#lendings++;
+      this.#setFull(true);
+    });
+  }
+
+  /**
+   * Restores the reserve to its usual size if the disk has that much and some to spare.
+   * A reserve that is whole grows by `extraBytes`, if there is room for that, too.
+   */
+  refill(extraBytes = 0): Promise<void> {
+    return this.#inTurn(async () => {
+      const { usualBytes, freeBytes } = await this.#space();
+      const wantedBytes = this.#heldBytes < usualBytes ? usualBytes : usualBytes + extraBytes;
+      const missingBytes = wantedBytes - this.#heldBytes;
+      if (missingBytes > 0 && missingBytes <= holdable(freeBytes)) await this.#resize(wantedBytes);
+      if (this.#heldBytes >= usualBytes) this.#setFull(false);
+    });
+  }
+
+  /** On a full disk, holds what is free, so that other programs leave it to the next process. */
+  close(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (!this.#isFull) return;
+      const { usualBytes, freeBytes } = await this.#space();
+      await this.#resize(Math.min(usualBytes, this.#heldBytes + holdable(freeBytes)));
+    });
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    this.#working = this.#working.then(work).catch((error: unknown) => {
+      // Resizing the reserve only helps: callers that lack space find out by their own writes.
+      if (!(error instanceof CairnError)) throw error;
+    });
+    return this.#working;
+  }
+
+  async #space(): Promise<{ usualBytes: number; freeBytes: number }> {
+    const { totalBytes, freeBytes } = await this.#parts.fs.space(this.#parts.directory);
+    return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskParts)), freeBytes };
+  }
+
+  #setFull(isFull: boolean): void {
+    if (isFull === this.#isFull) return;
+    this.#isFull = isFull;
+    this.#parts.onFull(isFull);
+  }
+
+  async #resize(bytes: number): Promise<void> {
+    const { fs } = this.#parts;
+    const before = this.#heldBytes;
+    const file = (await fs.open(this.#path, 'write')) ?? (await fs.create(this.#path));
+    try {
+      if (bytes > before) await this.#grow(file, bytes);
+      else await cut(file, bytes);
+      this.#heldBytes = bytes;
+    } catch (error) {
+      await cut(file, Math.min(before, bytes));
+      throw error;
+    } finally {
+      await file.close();
+    }
+  }
+
+  /** The bytes are random, since some file systems compress what they store, and take no blocks for zeros. */
+  async #grow(file: OpenFile, bytes: number): Promise<void> {
+    const { reservePieceBytes, reservePiecesCount } = limits;
+    const count = Math.min(reservePiecesCount, Math.ceil((bytes - this.#heldBytes) / reservePieceBytes));
+    const pieces = Array.from({ length: count }, () => this.#parts.random.bytes(reservePieceBytes));
+    const noise = Buffer.concat(pieces);
+    for (let at = this.#heldBytes; at < bytes; at += noise.length) {
+      await file.write([noise.subarray(0, bytes - at)], at);
+    }
+  }
+}
+
+/** How much of the free space the reserve may take: holding it must not fill the disk. */
+function holdable(freeBytes: number): number {
+  return Math.floor((freeBytes * limits.reserveSpareParts) / (limits.reserveSpareParts + 1));
+}
+
+async function cut(file: OpenFile, bytes: number): Promise<void> {
+  await file.truncate(bytes);
+  // Some file systems free the blocks only when the file is synced.
+  await file.sync();
+}

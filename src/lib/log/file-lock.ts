@@ -1,0 +1,126 @@
+// An exclusive lock on a file. The system releases it when the process ends, however it ends. The add-on
+// `fs-native-extensions` locks the open file. Where the add-on does not load, LevelDB takes the lock: each
+// database locks the file `LOCK` in its directory, which may be a link to the file. LevelDB's lock belongs
+// to the whole process. The two kinds exclude each other, so processes may use different ones. A process
+// loses the second kind when it closes any descriptor of the file, so only this module opens a locked file.
+
+import { statSync } from 'node:fs';
+import { rm, symlink } from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import { basename, dirname, join, resolve } from 'node:path';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { makeScratchDirectory } from '../../base/node/scratch-directory.js';
+import { levelError } from '../leveldb/level-error.js';
+import type { LockAttempt, OpenFile } from './file-system.js';
+
+/** Returns a function that unlocks the file, to be called before it is closed; undefined when another process has locked it. */
+type TryLock = (file: OpenFile) => Promise<(() => Promise<void>) | undefined>;
+
+interface LockAddon {
+  tryLock(fd: number): boolean;
+}
+
+function loadAddon(): LockAddon | undefined {
+  try {
+    return createRequire(import.meta.url)('fs-native-extensions') as LockAddon;
+  } catch {
+    return undefined;
+  }
+}
+
+let loaded: LockAddon | undefined | 'not loaded' = 'not loaded';
+
+/** Takes a file's lock, as `FileSystem.lock` promises. `open` must create the file if it does not exist. */
+export async function lockFile(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
+  if (loaded === 'not loaded') loaded = loadAddon();
+  return loaded === undefined ? lockForProcess(path, note, open) : attempt(note, open, lockOpenFile(loaded));
+}
+
+async function attempt(note: string, open: () => Promise<OpenFile>, tryLock: TryLock): Promise<LockAttempt> {
+  const file = await open();
+  try {
+    const unlock = await tryLock(file);
+    if (unlock !== undefined) {
+      await writeNote(file, note);
+      const release = () =>
+        writeNote(file, '')
+          .then(unlock)
+          .finally(() => file.close());
+      return { release };
+    }
+    const heldBy = await readNote(file);
+    await file.close();
+    return { heldBy };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+function lockOpenFile({ tryLock }: LockAddon): TryLock {
+  return async ({ fd, path }) => {
+    try {
+      return tryLock(fd) ? async () => {} : undefined;
+    } catch (cause) {
+      throw new CairnError('storage', `locking ${path}: ${(cause as Error).message}`, { cause });
+    }
+  };
+}
+
+/** Notes in files that this process has locked through LevelDB. */
+const notes = new Map<string, string>();
+
+async function lockForProcess(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
+  const { dev, ino } = statSync(dirname(path));
+  const name = `${dev}:${ino}/${basename(path)}`;
+  const heldBy = notes.get(name);
+  if (heldBy !== undefined) return { heldBy };
+  notes.set(name, note);
+  let lock: LockAttempt | undefined;
+  try {
+    lock = await attempt(note, open, lockThroughLevel);
+  } finally {
+    if (lock === undefined || 'heldBy' in lock) notes.delete(name);
+  }
+  if ('heldBy' in lock) return lock;
+  const { release } = lock;
+  return { release: () => release().finally(() => notes.delete(name)) };
+}
+
+const lockThroughLevel: TryLock = async ({ path }) => {
+  const { Level } = await import('level');
+  const directory = await makeScratchDirectory({ lastResort: dirname(path) });
+  let db: { close(): Promise<void> } | undefined;
+  try {
+    await symlink(resolve(path), join(directory, 'LOCK'));
+    // Not before there is the link: a database opens itself soon after it is made, and would make a lock file of its own.
+    const level = new Level(directory);
+    db = level;
+    await level.open();
+    return () => level.close();
+  } catch (error) {
+    await db?.close();
+    const failure = levelError(error, `the lock ${path}`);
+    if (errorCode(failure) === 'unavailable') return undefined;
+    throw failure;
+  } finally {
+    // The database has opened its files, and needs the directory no more.
+    await rm(directory, { recursive: true, force: true });
+  }
+};
+
+/** The note is only for people, so it may be missing on a full disk. After a crash it may name a process that has ended. */
+async function writeNote(file: OpenFile, note: string): Promise<void> {
+  try {
+    await file.truncate(0);
+    await file.write([new TextEncoder().encode(note)], 0);
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+  }
+}
+
+async function readNote(file: OpenFile): Promise<string> {
+  const bytes = new Uint8Array(limits.lockNoteBytesMax);
+  return Buffer.from(bytes.buffer, 0, await file.read(bytes, 0)).toString('latin1');
+}

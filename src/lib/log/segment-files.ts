@@ -1,0 +1,96 @@
+// Reads the segments of a log that another thread writes. A segment is opened when a record of it is first
+// asked for, and kept open; only a limited number are. Open records keep their segment open, as in the log
+// itself. The writer's thread must report removed segments to `forget`: until then their files take up space.
+
+import { join } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { FileSystem } from './file-system.js';
+import type { LogPosition } from './record.js';
+import { RecordReader } from './record-reader.js';
+import { Segment, segmentFileName } from './segment.js';
+import { decodeSegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
+
+export class SegmentFiles {
+  readonly #fs: FileSystem;
+  readonly #directory: string;
+  /** In order of use, the latest last. */
+  readonly #segments = new Map<number, Promise<Segment>>();
+  /** Those of `#segments` that have been opened. */
+  readonly #opened = new Map<number, Segment>();
+
+  constructor(fs: FileSystem, directory: string) {
+    this.#fs = fs;
+    this.#directory = directory;
+  }
+
+  /** As `Log.openRecord`: `not_found` when the segment is gone, `corrupt` when there is no such record. */
+  async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
+    const segment = await this.#pin(at.segment);
+    return RecordReader.open(segment, at.offset, lengthHint);
+  }
+
+  /** As `Log.openRecordNow`. */
+  openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined {
+    const segment = this.#opened.get(at.segment);
+    return segment && RecordReader.openNow(segment, at.offset, lengthHint);
+  }
+
+  async #pin(id: number): Promise<Segment> {
+    const segment = await this.#take(id);
+    // Safe if `forget` ran during the opening: its callback runs after ours and releases then.
+    segment.acquire();
+    return segment;
+  }
+
+  #take(id: number): Promise<Segment> {
+    let opening = this.#segments.get(id);
+    this.#segments.delete(id);
+    if (opening === undefined) {
+      const begun = this.#open(id);
+      begun.then(
+        (segment) => {
+          if (this.#segments.get(id) === begun) this.#opened.set(id, segment);
+        },
+        () => {
+          if (this.#segments.get(id) === begun) this.#segments.delete(id);
+        },
+      );
+      opening = begun;
+    }
+    this.#segments.set(id, opening);
+    for (const oldest of this.#segments.keys()) {
+      if (this.#segments.size <= limits.sharedSegmentsCountMax) break;
+      this.forget(oldest);
+    }
+    return opening;
+  }
+
+  async #open(id: number): Promise<Segment> {
+    const file = await this.#fs.open(join(this.#directory, segmentFileName(id)), 'read');
+    if (file === undefined) throw new CairnError('not_found', `the log has no segment ${id}`);
+    try {
+      const area = new Uint8Array(segmentHeaderAreaBytes);
+      const got = await file.read(area, 0);
+      const header = decodeSegmentHeader(area.subarray(0, got));
+      // The end is not known, since the segment may grow; rows point only to what has been written.
+      return new Segment(id, file, header?.segment === id ? header : undefined, Number.MAX_SAFE_INTEGER, false);
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+  }
+
+  /** Closes a segment as soon as no record of it is held open. */
+  forget(id: number): void {
+    const opening = this.#segments.get(id);
+    this.#segments.delete(id);
+    this.#opened.delete(id);
+    // A segment that could not be opened needs no closing, and no caller waits for an error of closing.
+    opening?.then((segment) => segment.release()).catch(() => {});
+  }
+
+  close(): void {
+    for (const id of [...this.#segments.keys()]) this.forget(id);
+  }
+}

@@ -1,0 +1,134 @@
+// One HTTP request and its answer, over connections that are kept. Everything that can go wrong on the way is a `FailedAttempt`: the
+// answer was cut, nothing moved for too long, there is no connection.
+
+import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
+import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import { concatBytes } from '../../../base/bytes.js';
+import { assert, CairnError } from '../../../base/errors.js';
+import { FailedAttempt } from './attempts.js';
+
+/** What is too large for memory is read anew for each attempt. */
+export interface ReadableBody {
+  readonly sizeBytes: number;
+  readonly read: () => AsyncIterable<Uint8Array>;
+}
+
+export type HttpBody = readonly Uint8Array[] | ReadableBody;
+
+export interface HttpRequest {
+  readonly agent: Agent;
+  /** `http://HOST:PORT` or `https://HOST:PORT`. */
+  readonly origin: URL;
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: HttpBody;
+  /** Longer answers fail with `too_large`. */
+  readonly answerBytesMax: number;
+  readonly silenceMillisecondsMax: number;
+  /** Its reason becomes the error. */
+  readonly signal: AbortSignal;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Uint8Array;
+}
+
+export function openAgent(origin: URL, connectionsCountMax: number): Agent {
+  const options = { keepAlive: true, maxSockets: connectionsCountMax };
+  return origin.protocol === 'https:' ? new TlsAgent(options) : new Agent(options);
+}
+
+export function sizeOf(body: HttpBody): number {
+  return 'read' in body ? body.sizeBytes : body.reduce((sum, piece) => sum + piece.length, 0);
+}
+
+/** Resolves with the whole answer, whatever it says. An error of the body's source is thrown as it is. */
+export async function exchange(call: HttpRequest): Promise<HttpAnswer> {
+  const { origin, agent, method, path, headers, signal, silenceMillisecondsMax: timeout } = call;
+  signal.throwIfAborted();
+  const send = origin.protocol === 'https:' ? tlsRequest : request;
+  // With the brackets that URLs have around it, an address of IPv6 would be looked up as a name.
+  const host = origin.hostname.replace(/^\[(.*)\]$/, '$1');
+  const sent = send({ agent, host, port: origin.port, method, path, headers, timeout });
+  let abandon = () => {};
+  try {
+    return await new Promise((resolve, reject) => {
+      const fail = (cause: Error) => {
+        // The server may have closed a connection at the moment in which it was used again.
+        const isRepeatedAtOnce = sent.reusedSocket && 'code' in cause && cause.code === 'ECONNRESET';
+        reject(new FailedAttempt(cause.message, { cause, isRepeatedAtOnce }));
+      };
+      abandon = () => reject(signal.reason);
+      signal.addEventListener('abort', abandon);
+      sent.on('timeout', () => reject(new FailedAttempt(`no sign of life for ${timeout} ms`)));
+      sent.on('error', fail);
+      sent.on('response', (answer) => {
+        answer.on('error', fail);
+        readAnswer(answer, call).then(resolve, reject);
+      });
+      sendBody(sent, call.body).catch(reject);
+    });
+  } catch (error) {
+    sent.destroy();
+    throw error;
+  } finally {
+    signal.removeEventListener('abort', abandon);
+    // The answer came before the end of the request. Nobody can use this connection any more.
+    if (!sent.writableEnded) sent.destroy();
+  }
+}
+
+async function sendBody(sent: ClientRequest, body: HttpBody): Promise<void> {
+  if ('read' in body) {
+    let left = body.sizeBytes;
+    for await (const piece of body.read()) {
+      if (sent.destroyed) return;
+      left -= piece.length;
+      if (!sent.write(piece)) await drained(sent);
+    }
+    assert(left === 0, `${body.sizeBytes} bytes were promised, and ${body.sizeBytes - left} came`);
+  } else {
+    for (const piece of body) sent.write(piece);
+  }
+  sent.end();
+}
+
+/** Resolves when more can be written, or nothing any more. */
+function drained(sent: ClientRequest): Promise<void> {
+  return new Promise((resolve) => {
+    const end = () => {
+      sent.off('drain', end).off('close', end);
+      resolve();
+    };
+    sent.on('drain', end).on('close', end);
+  });
+}
+
+function readAnswer(
+  answer: IncomingMessage,
+  { method, answerBytesMax }: Pick<HttpRequest, 'method' | 'answerBytesMax'>,
+): Promise<HttpAnswer> {
+  const { statusCode: status = 0, headers } = answer;
+  return new Promise((resolve, reject) => {
+    const pieces: Uint8Array[] = [];
+    let size = 0;
+    const checkSize = (bytes: number) => {
+      if (bytes > answerBytesMax)
+        reject(new CairnError('too_large', `an answer has more than ${answerBytesMax} bytes`));
+    };
+    if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
+    answer.on('data', (piece: Uint8Array) => {
+      pieces.push(piece);
+      size += piece.length;
+      checkSize(size);
+    });
+    answer.on('end', () => {
+      const endIsKnown = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
+      if (size > 0 && !endIsKnown) reject(new FailedAttempt('nobody can tell whether the answer was cut'));
+      else resolve({ status, headers, body: new Uint8Array(concatBytes(pieces)) });
+    });
+  });
+}

@@ -1,0 +1,66 @@
+// Finds keys in this order: in the environment, for a web identity, in a profile. Nobody else is asked: the addresses from which
+// machines and containers get keys for their roles are never called.
+
+import { CairnError } from '../../../base/errors.js';
+import type { AccessKeys } from './access-keys.js';
+import type { AttemptParts } from './attempts.js';
+import { type AwsSettings, readAwsSettings, type Surroundings } from './aws-settings.js';
+import { type BucketAddress, parseEndpoint } from './bucket-address.js';
+import { assumeRole, type WebIdentity } from './web-identity.js';
+
+/** Reads everything anew, since others may replace what is in the files. */
+export async function findKeys(address: BucketAddress, parts: AttemptParts & Surroundings): Promise<AccessKeys> {
+  const settings = await readAwsSettings(parts);
+  const { variables, profile, profileName } = settings;
+  const inEnvironment = accessKeys(
+    variables.AWS_ACCESS_KEY_ID,
+    variables.AWS_SECRET_ACCESS_KEY,
+    variables.AWS_SESSION_TOKEN,
+  );
+  if (inEnvironment !== undefined) return inEnvironment;
+  const tokenFile = variables.AWS_WEB_IDENTITY_TOKEN_FILE ?? profile.get('web_identity_token_file');
+  if (tokenFile !== undefined) {
+    return assumeRole(await readIdentity(tokenFile, parts, settings, address), parts);
+  }
+  const inProfile = accessKeys(
+    profile.get('aws_access_key_id'),
+    profile.get('aws_secret_access_key'),
+    profile.get('aws_session_token'),
+  );
+  if (inProfile !== undefined) return inProfile;
+  throw new CairnError(
+    'invalid_argument',
+    `no keys for the bucket ${address.bucket}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and ` +
+      `AWS_ROLE_ARN, or put keys into the profile ${JSON.stringify(profileName)}. Roles of machines, and other ways of profiles, are not used`,
+  );
+}
+
+async function readIdentity(
+  tokenFile: string,
+  { readTextFile }: Surroundings,
+  { variables, profile }: AwsSettings,
+  { region, isAmazons }: BucketAddress,
+): Promise<WebIdentity> {
+  const roleArn = variables.AWS_ROLE_ARN ?? profile.get('role_arn');
+  if (roleArn === undefined) throw new CairnError('invalid_argument', 'AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN');
+  const token = (await readTextFile(tokenFile))?.trim();
+  if (!token) throw new CairnError('invalid_argument', `there is no token in ${tokenFile}`);
+  const endpoint =
+    variables.AWS_ENDPOINT_URL_STS ??
+    variables.AWS_ENDPOINT_URL ??
+    profile.get('endpoint_url') ??
+    (isAmazons ? `https://sts.${region}.amazonaws.com` : undefined);
+  if (endpoint === undefined) {
+    throw new CairnError(
+      'invalid_argument',
+      'set AWS_ENDPOINT_URL_STS to the server that gives keys for web identities',
+    );
+  }
+  const sessionName = variables.AWS_ROLE_SESSION_NAME ?? profile.get('role_session_name') ?? 'cairn';
+  return { origin: parseEndpoint(endpoint), roleArn, sessionName, token };
+}
+
+function accessKeys(accessKeyId?: string, secretAccessKey?: string, sessionToken?: string): AccessKeys | undefined {
+  if (accessKeyId === undefined || secretAccessKey === undefined) return undefined;
+  return { accessKeyId, secretAccessKey, sessionToken };
+}

@@ -1,0 +1,135 @@
+// Large objects, sent in parts. What is left of them when a part fails is removed at once; what a process leaves behind that dies,
+// `deleteUploads` finds.
+
+import { limits } from '../../../base/limits.js';
+import type { ReadPart } from '../object-store.js';
+import type { HttpAnswer } from './exchange.js';
+import { isRefusal } from './refusal.js';
+import { readXml, requireEtag, requireText } from './responses.js';
+import type { S3Calls } from './s3-calls.js';
+import { childrenNamed, encodeXml, textOf } from './xml.js';
+
+export interface LargeObject {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly read: ReadPart;
+}
+
+export async function putInParts(calls: S3Calls, object: LargeObject, signal: AbortSignal | undefined): Promise<void> {
+  const { name, sizeBytes } = object;
+  const begin = { method: 'POST', name, query: { uploads: '' } } as const;
+  const uploadId = await calls.call(begin, (answer) => requireText(readXml(answer), 'UploadId'), signal);
+  try {
+    const etags = await sendParts(calls, object, uploadId, signal);
+    const parts = etags.map(
+      (etag, i) => `<Part><PartNumber>${i + 1}</PartNumber><ETag>${encodeXml(etag)}</ETag></Part>`,
+    );
+    const body = [Buffer.from(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`)];
+    const end = { method: 'POST', name, query: { uploadId }, body } as const;
+    await calls.call(end, (answer) => requireText(readXml(answer), 'ETag'), signal);
+  } catch (error) {
+    // An earlier attempt to complete it may have succeeded, though its answer was lost.
+    if (isRefusal(error, 'NoSuchUpload') && (await hasSize(calls, name, sizeBytes))) return;
+    // Nobody waits for it. If it fails, too, the upload is found later.
+    deleteUpload(calls, name, uploadId).catch(() => {});
+    throw error;
+  }
+}
+
+/** Sends some parts at once and returns their ETags. When one fails, the others are ended, too. */
+async function sendParts(
+  calls: S3Calls,
+  { name, sizeBytes, read }: LargeObject,
+  uploadId: string,
+  signal: AbortSignal | undefined,
+): Promise<string[]> {
+  const partBytes = partSize(sizeBytes);
+  const etags: string[] = new Array(Math.ceil(sizeBytes / partBytes)).fill('');
+  const failed = new AbortController();
+  const ending = signal === undefined ? failed.signal : AbortSignal.any([signal, failed.signal]);
+  let next = 0;
+  const sendSome = async () => {
+    while (next < etags.length) {
+      const part = next++;
+      const start = part * partBytes;
+      const end = Math.min(start + partBytes, sizeBytes);
+      const query = { partNumber: String(part + 1), uploadId };
+      const body = { sizeBytes: end - start, read: () => read(start, end) };
+      etags[part] = await calls.call({ method: 'PUT', name, query, body, isPart: true }, requireEtag, ending);
+    }
+  };
+  let failure: { readonly error: unknown } | undefined;
+  const senders = Array.from({ length: limits.objectPartsAtOnceCountMax }, () =>
+    sendSome().catch((error) => {
+      failure ??= { error };
+      failed.abort();
+    }),
+  );
+  await Promise.all(senders);
+  if (failure !== undefined) throw failure.error;
+  return etags;
+}
+
+/** Whole MiB, and so many that the parts are not too many. */
+function partSize(sizeBytes: number): number {
+  const mib = 1024 * 1024;
+  return Math.max(limits.objectPartBytes, Math.ceil(sizeBytes / limits.objectPartsCountMax / mib) * mib);
+}
+
+async function hasSize(calls: S3Calls, name: string, sizeBytes: number): Promise<boolean> {
+  try {
+    return await calls.call({ method: 'HEAD', name }, ({ headers }) => Number(headers['content-length']) === sizeBytes);
+  } catch {
+    return false;
+  }
+}
+
+/** See `ObjectStore.deleteUnfinished`. */
+export async function deleteUploads(
+  calls: S3Calls,
+  folder: string,
+  prefix: string,
+  isAbandoned: (name: string) => Promise<boolean>,
+): Promise<void> {
+  for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query; ) {
+    const page: UploadsPage = await calls.call({ method: 'GET', query }, readUploads);
+    for (const { name, uploadId } of page.uploads) {
+      // Not every server looks at the prefix.
+      if (!name.startsWith(folder + prefix)) continue;
+      const object = name.slice(folder.length);
+      if (await isAbandoned(object)) await deleteUpload(calls, object, uploadId);
+    }
+    query = page.next && { ...query, ...page.next };
+  }
+}
+
+interface UploadsPage {
+  readonly uploads: readonly { readonly name: string; readonly uploadId: string }[];
+  /** What the request for the next page says besides; undefined at the end. */
+  readonly next: Readonly<Record<string, string>> | undefined;
+}
+
+function readUploads(answer: HttpAnswer): UploadsPage {
+  const page = readXml(answer);
+  return {
+    uploads: childrenNamed(page, 'Upload').map((upload) => ({
+      name: requireText(upload, 'Key'),
+      uploadId: requireText(upload, 'UploadId'),
+    })),
+    next:
+      textOf(page, 'IsTruncated') === 'true'
+        ? {
+            'key-marker': requireText(page, 'NextKeyMarker'),
+            'upload-id-marker': requireText(page, 'NextUploadIdMarker'),
+          }
+        : undefined,
+  };
+}
+
+async function deleteUpload(calls: S3Calls, name: string, uploadId: string): Promise<void> {
+  try {
+    await calls.call({ method: 'DELETE', name, query: { uploadId } }, () => {});
+  } catch (error) {
+    if (!isRefusal(error, 'NoSuchUpload')) throw error;
+  }
+}

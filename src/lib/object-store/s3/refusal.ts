@@ -1,0 +1,99 @@
+// What a server says when it does not do what it was asked: which of its words mean that it may do so later, and what an error
+// tells of them.
+
+import { CairnError, type ErrorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { FailedAttempt } from './attempts.js';
+import type { HttpAnswer } from './exchange.js';
+import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
+
+export interface Refusal {
+  readonly status: number;
+  /** The server's name for it, such as `NoSuchKey`; empty where it gives none. */
+  readonly reason: string;
+  readonly message: string;
+  /** Where the bucket is, if that is the trouble. */
+  readonly region: string | undefined;
+}
+
+/** A refusal that stays one until somebody changes something. */
+export class RefusedCall extends CairnError {
+  override readonly publicMessage: string;
+
+  constructor(
+    readonly refusal: Refusal,
+    message: string,
+  ) {
+    super(codes[refusal.status] ?? 'storage', message);
+    this.publicMessage = `the server's bucket refused a request: ${describeRefusal({ ...refusal, message: '' })}`;
+  }
+}
+
+/** Whether a call failed because the server refused it for this reason. */
+export function isRefusal(error: unknown, reason: string): boolean {
+  return error instanceof RefusedCall && error.refusal.reason === reason;
+}
+
+const codes: Readonly<Record<number, ErrorCode>> = { 501: 'unimplemented', 507: 'no_space' };
+
+/** Reasons that are worth another attempt, though their status says otherwise. */
+const passing = new Set([
+  'BadDigest',
+  'ConditionalRequestConflict',
+  'IDPCommunicationError',
+  'IncompleteBody',
+  'InternalError',
+  'OperationAborted',
+  'RequestTimeout',
+  'ServiceUnavailable',
+  'SlowDown',
+  'Throttling',
+  'ThrottlingException',
+  'TooManyRequests',
+  'XAmzContentSHA256Mismatch',
+]);
+
+/** Undefined where the answer is a success. Some servers begin with that before they know, and put an error in the body. */
+export function refusalIn({ status, headers, body }: HttpAnswer, isObject: boolean): Refusal | undefined {
+  if (status < 300 && isObject) return undefined;
+  const error = findError(body);
+  if (status < 300 && error === undefined) return undefined;
+  const region = headers['x-amz-bucket-region'] ?? (error && textOf(error, 'Region'));
+  return {
+    status: status < 300 ? 500 : status,
+    reason: (error && textOf(error, 'Code')) ?? '',
+    message: (error && textOf(error, 'Message')) ?? '',
+    region: typeof region === 'string' ? region : undefined,
+  };
+}
+
+/** The error of a refusal: a `FailedAttempt` where another attempt may succeed. */
+export function refusalError(refusal: Refusal, { headers }: HttpAnswer): FailedAttempt | RefusedCall {
+  const { status, reason } = refusal;
+  const isPassing = passing.has(reason) || status === 408 || status === 429 || (status >= 500 && !(status in codes));
+  const message = describeRefusal(refusal);
+  if (!isPassing) return new RefusedCall(refusal, message);
+  const seconds = Number(headers['retry-after']);
+  return new FailedAttempt(message, { restMilliseconds: seconds > 0 ? 1000 * seconds : 0 });
+}
+
+/** On one line, and without what else the server tells: it may repeat parts of the request there. */
+function describeRefusal({ status, reason, message }: Refusal): string {
+  const words = `${status} ${reason}${message === '' ? '' : `: ${message}`}`;
+  return words
+    .replace(/[\p{Cc}\s]+/gu, ' ')
+    .trim()
+    .slice(0, limits.objectMessageCharactersMax);
+}
+
+function findError(body: Uint8Array): XmlElement | undefined {
+  const text = new TextDecoder().decode(body);
+  if (!/<([\w-]+:)?Error(Response)?[\s>]/.test(text)) return undefined;
+  try {
+    const root = parseXml(text);
+    return root.name === 'ErrorResponse' ? childrenNamed(root, 'Error')[0] : root.name === 'Error' ? root : undefined;
+  } catch {
+    // A page for people, by something between us and the server.
+    return undefined;
+  }
+}

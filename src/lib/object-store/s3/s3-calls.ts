@@ -1,0 +1,199 @@
+// Signed requests to one bucket, each repeated until it succeeds or its time is over. A clock that the server finds wrong is set
+// right, and keys that have ended are replaced. Errors name the bucket and its server, and never keys.
+
+import { createHash } from 'node:crypto';
+import type { Agent } from 'node:http';
+import aws4 from 'aws4';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { formatTime, parseTime } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { RenewedKeys } from './access-keys.js';
+import { type AttemptParts, FailedAttempt, repeatAttempts } from './attempts.js';
+import type { BucketAddress } from './bucket-address.js';
+import { exchange, type HttpAnswer, type HttpBody, openAgent, sizeOf } from './exchange.js';
+import { RefusedCall, refusalError, refusalIn } from './refusal.js';
+
+export interface S3Parts extends AttemptParts {
+  readonly address: BucketAddress;
+  readonly keys: RenewedKeys;
+}
+
+export interface S3Request {
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
+  /** The object; the bucket itself if it is left out. */
+  readonly name?: string | undefined;
+  readonly query?: Readonly<Record<string, string>> | undefined;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: HttpBody | undefined;
+  /** How long the answer may be, for the time that it may take. */
+  readonly answerBytes?: number | undefined;
+  /** A part of a large object: it has connections of its own. */
+  readonly isPart?: boolean | undefined;
+}
+
+export class S3Calls {
+  readonly #parts: S3Parts;
+  readonly #agent: Agent;
+  readonly #partAgent: Agent;
+  readonly #underWay = new Set<AbortController>();
+  #isClosed = false;
+  /** What must be added to our clock. */
+  #clockOffset = 0;
+
+  constructor(parts: S3Parts) {
+    this.#parts = parts;
+    this.#agent = openAgent(parts.address.origin, limits.objectConnectionsCountMax);
+    this.#partAgent = openAgent(parts.address.origin, limits.objectPartConnectionsCountMax);
+  }
+
+  /** The bucket and its server, for errors. */
+  get #place(): string {
+    const { bucket, origin } = this.#parts.address;
+    return `bucket ${bucket} at ${origin.origin}`;
+  }
+
+  /**
+   * Returns what `accept` makes of a successful answer. A `FailedAttempt` that it throws has the request repeated. Fails with a
+   * `RefusedCall` when the server does not want to, and with `unavailable` when no attempt succeeded in time.
+   */
+  async call<T>(request: S3Request, accept: (answer: HttpAnswer) => T, signal?: AbortSignal): Promise<T> {
+    refuseWhenCanceled(signal);
+    if (this.#isClosed) throw this.#closed();
+    if (this.#underWay.size >= limits.objectCallsCountMax) {
+      throw new CairnError('overloaded', `${this.#place}: too many calls are under way`);
+    }
+    const ending = new AbortController();
+    const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
+    signal?.addEventListener('abort', cancel);
+    this.#underWay.add(ending);
+    const { body = [], answerBytes = 0 } = request;
+    const stopTimer = this.#parts.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
+      ending.abort(new FailedAttempt('the answer takes too long')),
+    );
+    try {
+      const hash = await this.#hashBody(body);
+      const attempt = (silence: number) => this.#attempt(request, hash, accept, silence, ending.signal);
+      // How long an answer is nobody knows, so it does not count: a small read would wait for minutes where nothing answers.
+      return await repeatAttempts(this.#parts, ending.signal, attempt, millisecondsFor(sizeOf(body)));
+    } catch (error) {
+      throw this.#withPlace(error, request);
+    } finally {
+      stopTimer();
+      this.#underWay.delete(ending);
+      signal?.removeEventListener('abort', cancel);
+    }
+  }
+
+  /** Ends calls under way with `unavailable`. */
+  close(): void {
+    this.#isClosed = true;
+    for (const ending of this.#underWay) ending.abort(this.#closed());
+    this.#agent.destroy();
+    this.#partAgent.destroy();
+  }
+
+  async #attempt<T>(
+    request: S3Request,
+    hash: string,
+    accept: (answer: HttpAnswer) => T,
+    silenceMillisecondsMax: number,
+    signal: AbortSignal,
+  ): Promise<T> {
+    const { address, keys, clock } = this.#parts;
+    const { method, body = [] } = request;
+    const signers = await keys.current();
+    const { accessKeyId, secretAccessKey, sessionToken } = signers;
+    const time = formatTime(clock.now() + this.#clockOffset).replace(/[-:]/g, '');
+    const { path, headers } = aws4.sign(
+      {
+        service: 's3',
+        region: address.region,
+        method,
+        path: address.path + pathOf(address.folder, request),
+        headers: {
+          ...request.headers,
+          ...(method === 'PUT' || method === 'POST' ? { 'content-length': String(sizeOf(body)) } : {}),
+          host: address.origin.host,
+          'x-amz-content-sha256': hash,
+          'x-amz-date': time,
+        },
+      },
+      { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) },
+    );
+    const isObject = method === 'GET' && request.query === undefined;
+    const answer = await exchange({
+      agent: request.isPart ? this.#partAgent : this.#agent,
+      origin: address.origin,
+      method,
+      path: path!,
+      headers: headers as Record<string, string>,
+      body,
+      answerBytesMax: isObject ? limits.objectReadBytesMax : limits.objectAnswerBytesMax,
+      silenceMillisecondsMax,
+      signal,
+    });
+    const refusal = refusalIn(answer, isObject);
+    if (refusal === undefined) return accept(answer);
+    const error = refusalError(refusal, answer);
+    const isMended =
+      (refusal.status === 403 && this.#setClock(answer)) ||
+      (/^(ExpiredToken|InvalidAccessKeyId|InvalidToken|TokenRefreshRequired)/.test(refusal.reason) &&
+        (await keys.replace(signers)));
+    throw isMended ? new FailedAttempt(error.message, { isRepeatedAtOnce: true }) : error;
+  }
+
+  /** Takes the server's time if ours is wrong. Returns whether it was. */
+  #setClock({ headers }: HttpAnswer): boolean {
+    const theirs = parseTime(headers.date ?? '');
+    const offset = theirs - this.#parts.clock.now();
+    // Not so if the server has told no time.
+    const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
+    if (isWrong) this.#clockOffset = offset;
+    return isWrong;
+  }
+
+  /** TLS protects the body by itself. Without it, the server checks what it received. */
+  async #hashBody(body: HttpBody): Promise<string> {
+    if (this.#parts.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
+    const hash = createHash('sha256');
+    if ('read' in body) for await (const piece of body.read()) hash.update(piece);
+    else for (const piece of body) hash.update(piece);
+    return hash.digest('hex');
+  }
+
+  #withPlace(error: unknown, { method, name }: S3Request): unknown {
+    const what = `${this.#place}: ${method}${name === undefined ? '' : ` ${name}`}`;
+    if (error instanceof FailedAttempt) {
+      return new CairnError('unavailable', `${what}: ${error.message}`, { cause: error });
+    }
+    if (!(error instanceof RefusedCall)) return error;
+    const { refusal, message } = error;
+    const { region } = this.#parts.address;
+    const isElsewhere = refusal.region !== undefined && refusal.region !== region;
+    const advice = isElsewhere
+      ? `. The bucket is in the region ${refusal.region}, not in ${region}: set AWS_REGION`
+      : '';
+    return new RefusedCall(refusal, `${what}: ${message}${advice}`);
+  }
+
+  #closed(): CairnError {
+    return new CairnError('unavailable', `${this.#place}: the client is closed`);
+  }
+}
+
+function millisecondsFor(bytes: number): number {
+  return limits.objectCallMillisecondsMax + (bytes / 2 ** 20) * limits.objectMillisecondsPerMebibyte;
+}
+
+function pathOf(folder: string, { name, query }: S3Request): string {
+  const path = name === undefined ? '' : encodePath(folder + name);
+  return query === undefined ? path : `${path}?${new URLSearchParams(query)}`;
+}
+
+/** As signatures want it: only letters, digits, `-`, `_`, `.`, `~` and `/` stay. */
+function encodePath(path: string): string {
+  return encodeURIComponent(path)
+    .replaceAll('%2F', '/')
+    .replace(/[!'()*]/g, (character) => `%${character.charCodeAt(0).toString(16).toUpperCase()}`);
+}

@@ -1,0 +1,123 @@
+// Objects in a bucket of S3, or of any server that speaks like it. What is asked for is what all of them have: no conditions, no
+// versions, no checksums of S3's own.
+
+import { createHash } from 'node:crypto';
+import { assert } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { ByteRange } from '../../../base/range.js';
+import type { ObjectCallOptions, ObjectStore, ReadPart, StoredObject } from '../object-store.js';
+import type { HttpAnswer } from './exchange.js';
+import { deleteUploads, putInParts } from './multipart.js';
+import { isRefusal, RefusedCall } from './refusal.js';
+import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } from './responses.js';
+import { S3Calls, type S3Parts } from './s3-calls.js';
+import { childrenNamed, encodeXml, textOf } from './xml.js';
+
+export class S3ObjectStore implements ObjectStore {
+  readonly #calls: S3Calls;
+  /** Before the names of all objects. */
+  readonly #folder: string;
+  /** Some servers cannot delete many objects at once. */
+  #deletesSingly = false;
+
+  constructor(parts: S3Parts) {
+    this.#calls = new S3Calls(parts);
+    this.#folder = parts.address.folder;
+  }
+
+  async put(name: string, pieces: readonly Uint8Array[], { signal }: ObjectCallOptions = {}): Promise<void> {
+    await this.#calls.call({ method: 'PUT', name, body: pieces }, requireEtag, signal);
+  }
+
+  async putLarge(name: string, sizeBytes: number, read: ReadPart, { signal }: ObjectCallOptions = {}): Promise<void> {
+    if (sizeBytes > limits.objectPartBytes) return putInParts(this.#calls, { name, sizeBytes, read }, signal);
+    const body = { sizeBytes, read: () => read(0, sizeBytes) };
+    await this.#calls.call({ method: 'PUT', name, body, isPart: true }, requireEtag, signal);
+  }
+
+  async get(name: string, range?: ByteRange, { signal }: ObjectCallOptions = {}): Promise<Uint8Array | undefined> {
+    assert(range === undefined || range.start < range.end, 'a range is not empty');
+    const headers = range && { range: `bytes=${range.start}-${range.end - 1}` };
+    const answerBytes = range ? range.end - range.start : limits.objectReadBytesMax;
+    try {
+      const accept = (answer: HttpAnswer) => (range ? bytesOfRange(answer, range) : answer.body);
+      return await this.#calls.call({ method: 'GET', name, headers, answerBytes }, accept, signal);
+    } catch (error) {
+      if (isRefusal(error, 'NoSuchKey')) return undefined;
+      if (error instanceof RefusedCall && error.refusal.status === 416) return new Uint8Array(0);
+      throw error;
+    }
+  }
+
+  async *list(prefix: string): AsyncGenerator<StoredObject> {
+    const whole = this.#folder + prefix;
+    const query: Record<string, string> = { 'list-type': '2', 'encoding-type': 'url', prefix: whole };
+    for (;;) {
+      const { objects, next } = await this.#calls.call({ method: 'GET', query }, readPage);
+      for (const { name, sizeBytes } of objects) yield { name: name.slice(this.#folder.length), sizeBytes };
+      if (next === undefined) return;
+      query['continuation-token'] = next;
+    }
+  }
+
+  async delete(names: readonly string[]): Promise<void> {
+    for (let start = 0; start < names.length; start += limits.objectsDeletedAtOnceCountMax) {
+      const some = names.slice(start, start + limits.objectsDeletedAtOnceCountMax);
+      if (some.length > 1 && !this.#deletesSingly) await this.#deleteTogether(some);
+      else for (const name of some) await this.#deleteOne(name);
+    }
+  }
+
+  async #deleteOne(name: string): Promise<void> {
+    try {
+      await this.#calls.call({ method: 'DELETE', name }, () => {});
+    } catch (error) {
+      if (!isRefusal(error, 'NoSuchKey')) throw error;
+    }
+  }
+
+  async #deleteTogether(names: readonly string[]): Promise<void> {
+    const keys = names.map((name) => `<Object><Key>${encodeXml(this.#folder + name)}</Key></Object>`);
+    const body = Buffer.from(`<Delete><Quiet>true</Quiet>${keys.join('')}</Delete>`);
+    const headers = {
+      'content-md5': createHash('md5').update(body).digest('base64'),
+      'content-type': 'application/xml',
+    };
+    try {
+      const request = { method: 'POST', query: { delete: '' }, headers, body: [body] } as const;
+      await this.#calls.call(request, requireAllDeleted);
+    } catch (error) {
+      if (!(error instanceof RefusedCall && [405, 501].includes(error.refusal.status))) throw error;
+      this.#deletesSingly = true;
+      await this.delete(names);
+    }
+  }
+
+  deleteUnfinished(prefix: string, isAbandoned: (name: string) => Promise<boolean>): Promise<void> {
+    return deleteUploads(this.#calls, this.#folder, prefix, isAbandoned);
+  }
+
+  async close(): Promise<void> {
+    this.#calls.close();
+  }
+}
+
+interface ListedPage {
+  readonly objects: readonly StoredObject[];
+  /** Where the list goes on; undefined at its end. */
+  readonly next: string | undefined;
+}
+
+function readPage(answer: HttpAnswer): ListedPage {
+  const page = readXml(answer);
+  const decode = textOf(page, 'EncodingType') === 'url' ? decodeURIComponent : (text: string) => text;
+  const objects = childrenNamed(page, 'Contents').map((entry) => ({
+    name: decode(requireText(entry, 'Key')),
+    sizeBytes: Number(requireText(entry, 'Size')),
+  }));
+  return {
+    // People make folders by hand, which are objects without a name of their own.
+    objects: objects.filter(({ name }) => !name.endsWith('/')),
+    next: textOf(page, 'IsTruncated') === 'true' ? requireText(page, 'NextContinuationToken') : undefined,
+  };
+}

@@ -1,0 +1,71 @@
+// Keys for a token that somebody else has signed, such as the one that Kubernetes gives to a pod: the call AssumeRoleWithWebIdentity
+// of STS, which other object stores than Amazon's have, too.
+
+import { parseTime } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { AccessKeys } from './access-keys.js';
+import { type AttemptParts, FailedAttempt, repeatAttempts } from './attempts.js';
+import { exchange, openAgent } from './exchange.js';
+import { refusalError, refusalIn } from './refusal.js';
+import { parseXml, textOf, type XmlElement } from './xml.js';
+
+export interface WebIdentity {
+  /** The server that gives keys. */
+  readonly origin: URL;
+  readonly roleArn: string;
+  readonly sessionName: string;
+  readonly token: string;
+}
+
+export async function assumeRole(
+  { origin, roleArn, sessionName, token }: WebIdentity,
+  parts: AttemptParts,
+): Promise<AccessKeys> {
+  const agent = openAgent(origin, 1);
+  const form = new URLSearchParams({
+    Action: 'AssumeRoleWithWebIdentity',
+    Version: '2011-06-15',
+    RoleArn: roleArn,
+    RoleSessionName: sessionName,
+    WebIdentityToken: token,
+  });
+  const body = Buffer.from(form.toString());
+  const headers = {
+    'content-type': 'application/x-www-form-urlencoded',
+    'content-length': String(body.length),
+    accept: 'application/xml',
+  };
+  const { signal } = new AbortController();
+  try {
+    return await repeatAttempts(parts, signal, async (silenceMillisecondsMax) => {
+      const answer = await exchange({
+        ...{ agent, origin, method: 'POST', path: '/', headers, body: [body] },
+        ...{ answerBytesMax: limits.objectAnswerBytesMax, silenceMillisecondsMax, signal },
+      });
+      const refusal = refusalIn(answer, false);
+      if (refusal !== undefined) throw refusalError(refusal, answer);
+      return readKeys(parseXml(new TextDecoder().decode(answer.body)));
+    });
+  } catch (cause) {
+    const { message } = cause as Error;
+    const code = cause instanceof FailedAttempt ? 'unavailable' : 'storage';
+    throw new CairnError(code, `no keys from ${origin.origin} for ${roleArn}: ${message}`, { cause });
+  } finally {
+    agent.destroy();
+  }
+}
+
+function readKeys(answer: XmlElement): AccessKeys {
+  const found = find(answer, 'Credentials');
+  const read = (name: string) => (found && textOf(found, name)?.trim()) || undefined;
+  const [accessKeyId, secretAccessKey, sessionToken] = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(read);
+  if (accessKeyId === undefined || secretAccessKey === undefined) throw new FailedAttempt('the answer has no keys');
+  const end = parseTime(read('Expiration') ?? '');
+  return { accessKeyId, secretAccessKey, sessionToken, endsAt: Number.isNaN(end) ? undefined : end };
+}
+
+function find(element: XmlElement, name: string): XmlElement | undefined {
+  if (element.name === name) return element;
+  return element.children.map((child) => find(child, name)).find((found) => found !== undefined);
+}

@@ -1,0 +1,274 @@
+// Connects a core to a disk, a network and a state machine, which answer when they like. The driver carries out what `ready`
+// asks for, and takes care of snapshots, compaction, proposals and reads. It is single-threaded and has no clock: the host
+// calls `tick`. The order matters: a batch is written before any message that promises it is sent (the core ensures that), a
+// snapshot is installed before the log refers to it, and entries are forgotten only when the state they made is durable.
+
+import { CairnError } from '../../base/errors.js';
+import type { ConfigChange } from './config-change.js';
+import type { ProposalOutcome, RaftDriverParts, ReadOutcomeKind } from './driver-deps.js';
+import type { Message, SnapshotOffer } from './message.js';
+import { type NodeId, nobody } from './node-id.js';
+import { Proposals } from './proposals.js';
+import { type ApplyBatch, type Proposed, RaftCore, type RaftStatus, type WriteBatch } from './raft-core.js';
+import { Reads } from './reads.js';
+import type { RecoveredRaft } from './recovery.js';
+
+/** Each start draws the first context of its reads at random below 2^51, 2^20 contexts away from any other start's. */
+const contextRoom = 2 ** 20;
+
+export class RaftDriver<Result, Fetched> {
+  readonly #parts: RaftDriverParts<Result, Fetched>;
+  readonly #core: RaftCore;
+  readonly #proposals = new Proposals<Result>();
+  readonly #reads: Reads;
+  #tick = 0;
+  #isStopped = false;
+  #isScheduled = false;
+  #isMakingSnapshot = false;
+  #isFetching = false;
+  /** The fetched snapshot that waits to be installed. */
+  #fetched: Fetched | undefined;
+  /** The state machine is applying entries. */
+  #isApplying = false;
+  /** Writes in order. While the first one's snapshot is being installed, the others wait behind it. */
+  readonly #writes: WriteBatch[] = [];
+  #isInstalling = false;
+
+  constructor(parts: RaftDriverParts<Result, Fetched>, recovered: RecoveredRaft) {
+    this.#parts = parts;
+    const { options, driver, storage } = parts;
+    this.#core = new RaftCore(options, recovered.start);
+    this.#reads = new Reads(driver.readRetryTicks, options.random(2 ** 31) * contextRoom);
+    if (recovered.replacedBy !== undefined) {
+      const { hardState } = recovered.start;
+      storage.write({ sequence: 0, hardState, entries: [], snapshot: recovered.replacedBy }, (error) => {
+        if (error !== undefined) this.#fail(error);
+      });
+    }
+  }
+
+  /** Called by the host at a steady pace, which sets the pace of elections and heartbeats. */
+  tick(): void {
+    if (this.#isStopped) return;
+    this.#tick++;
+    this.#core.tick();
+    this.#proposals.tick(this.#tick);
+    this.#reads.tick(this.#tick);
+    this.#advanceSoon();
+  }
+
+  /** A message from another node. */
+  receive(message: Message): void {
+    if (this.#isStopped) return;
+    if (this.#core.contradicts(message)) {
+      const subject = { kind: 'node', id: String(message.from) } as const;
+      this.#fail(new CairnError('conflict', 'the leader lacks committed entries', { subject }));
+      return;
+    }
+    if (message.type === 'snapshot' && this.#core.wantsSnapshot(message)) this.#fetch(message);
+    else this.#core.step(message);
+    this.#advanceSoon();
+  }
+
+  /** Proposes a command. `done` is called once, at the latest after `requestTicks`. */
+  propose(data: Uint8Array, version: number, done: (outcome: ProposalOutcome<Result>) => void): void {
+    this.#propose(() => this.#core.propose(data, version), done);
+  }
+
+  /**
+   * Changes who belongs to the group. `done` is called when the change is in force; a joint configuration
+   * ends by itself a little later. `versionMax`: the newest version of entries that all newcomers understand.
+   */
+  changeMembers(change: ConfigChange, versionMax: number, done: (outcome: ProposalOutcome<Result>) => void): void {
+    this.#propose(() => this.#core.proposeConfigChange(change, versionMax), done);
+  }
+
+  raiseVersion(version: number, done: (outcome: ProposalOutcome<Result>) => void): void {
+    this.#propose(() => this.#core.proposeVersion(version), done);
+  }
+
+  #propose(propose: () => Proposed, done: (outcome: ProposalOutcome<Result>) => void): void {
+    const { requestsMax, requestTicks } = this.#parts.driver;
+    const leader = this.#core.leader;
+    if (this.#isStopped) {
+      done({ kind: 'refused', reason: 'stopped', leader });
+    } else if (this.#proposals.size >= requestsMax) {
+      done({ kind: 'refused', reason: 'overloaded', leader });
+    } else {
+      const proposed = propose();
+      if (proposed.refused !== undefined) done({ kind: 'refused', reason: proposed.refused, leader });
+      else this.#proposals.add(proposed.index, proposed.term, this.#tick + requestTicks, done);
+      this.#advanceSoon();
+    }
+  }
+
+  /** Calls back when this node's applied state holds everything that was acknowledged before this call. Works on any node. */
+  read(done: (outcome: ReadOutcomeKind) => void): void {
+    if (this.#isStopped) {
+      done('stopped');
+    } else if (this.#reads.size >= this.#parts.driver.requestsMax) {
+      done('overloaded');
+    } else {
+      this.#reads.add(this.#tick + this.#parts.driver.requestTicks, done);
+      this.#advanceSoon();
+    }
+  }
+
+  /** Returns false if this node does not lead or cannot hand over to `to`. `status` shows whether the transfer succeeded. */
+  transferLeadership(to: NodeId): boolean {
+    const isBegun = !this.#isStopped && this.#core.transferLeadership(to);
+    this.#advanceSoon();
+    return isBegun;
+  }
+
+  status(): RaftStatus {
+    return this.#core.status();
+  }
+
+  /** `nobody` while no leader is known. */
+  get leader(): NodeId {
+    return this.#isStopped ? nobody : this.#core.leader;
+  }
+
+  /** Starts no more messages, writes or batches. Disk operations under way end by themselves; their results are ignored. */
+  stop(): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#proposals.stop();
+    this.#reads.stop();
+  }
+
+  #fail(error: CairnError): void {
+    if (this.#isStopped) return;
+    this.stop();
+    this.#parts.onFailed(error);
+  }
+
+  #advanceSoon(): void {
+    if (this.#isScheduled || this.#isStopped) return;
+    this.#isScheduled = true;
+    this.#parts.soon(() => {
+      this.#isScheduled = false;
+      this.#advance();
+    });
+  }
+
+  #advance(): void {
+    while (!this.#isStopped) {
+      this.#reads.ask(this.#tick, (context) => this.#core.readIndex(context));
+      const ready = this.#core.ready();
+      if (ready === undefined) return;
+      for (const { context, index } of ready.reads) this.#reads.answered(this.#tick, context, index);
+      if (ready.reads.length > 0) this.#reads.applied(this.#core.appliedIndex);
+      if (ready.write !== undefined) this.#writes.push(ready.write);
+      this.#startWrites();
+      for (const message of ready.messages) this.#parts.transport.send(message);
+      if (ready.apply !== undefined) this.#apply(ready.apply);
+      if (ready.snapshotWanted) this.#makeSnapshot();
+    }
+  }
+
+  #startWrites(): void {
+    while (this.#writes.length > 0 && !this.#isInstalling && !this.#isStopped) {
+      const batch = this.#writes[0]!;
+      if (batch.snapshot !== undefined) {
+        // `install` must not run beside `apply`.
+        if (!this.#isApplying) this.#install(batch, batch.snapshot.index);
+        return;
+      }
+      this.#writes.shift();
+      this.#write(batch, () => {});
+    }
+  }
+
+  #write(batch: WriteBatch, then: () => void): void {
+    this.#parts.storage.write(batch, (error) => {
+      if (this.#isStopped) return;
+      if (error !== undefined) {
+        this.#fail(error);
+        return;
+      }
+      this.#core.written(batch.sequence);
+      then();
+      this.#advanceSoon();
+    });
+  }
+
+  #install(batch: WriteBatch, index: number): void {
+    this.#isInstalling = true;
+    const fetched = this.#fetched!;
+    this.#fetched = undefined;
+    this.#parts.stateMachine.install(fetched, batch.snapshot!, (error) => {
+      if (this.#isStopped) return;
+      if (error !== undefined) {
+        this.#fail(error);
+        return;
+      }
+      this.#isInstalling = false;
+      this.#writes.shift();
+      this.#write(batch, () => {
+        this.#proposals.skipped(index);
+        this.#core.applied(index);
+        this.#reads.applied(index);
+      });
+      this.#startWrites();
+    });
+  }
+
+  #apply(batch: ApplyBatch): void {
+    this.#isApplying = true;
+    // The entries are committed, so their results are final, whatever happens to
+    // this node. Changes of the group are in force only once they are applied.
+    const known = (results: readonly Result[]) => {
+      if (!this.#isStopped) this.#proposals.known(batch.entries, results);
+    };
+    this.#parts.stateMachine.apply(batch, known, (error, results) => {
+      if (this.#isStopped) return;
+      this.#isApplying = false;
+      if (error !== undefined) {
+        this.#fail(error);
+        return;
+      }
+      const { index } = batch.after;
+      this.#core.applied(index);
+      this.#proposals.applied(batch.entries, results);
+      this.#reads.applied(index);
+      this.#compact();
+      this.#startWrites();
+      this.#advanceSoon();
+    });
+  }
+
+  #compact(): void {
+    const { logKeptBytes, logPinnedBytesMax } = this.#parts.driver;
+    if (this.#core.appliedBytes < 2 * logKeptBytes) return;
+    const { durableIndex } = this.#parts.stateMachine;
+    const base = this.#core.compact(durableIndex, logKeptBytes, logPinnedBytesMax);
+    if (base !== undefined) this.#parts.storage.forget(base);
+  }
+
+  #makeSnapshot(): void {
+    if (this.#isMakingSnapshot) return;
+    this.#isMakingSnapshot = true;
+    this.#parts.stateMachine.makeSnapshot((error, group) => {
+      this.#isMakingSnapshot = false;
+      if (this.#isStopped || error !== undefined) return;
+      this.#core.snapshotMade(group!);
+      this.#advanceSoon();
+    });
+  }
+
+  /** One fetch at a time. A leader whose offer is ignored will repeat it. */
+  #fetch(offer: SnapshotOffer): void {
+    if (this.#isFetching || this.#fetched !== undefined) return;
+    this.#isFetching = true;
+    this.#parts.transport.fetchSnapshot(offer, (error, fetched) => {
+      this.#isFetching = false;
+      if (this.#isStopped || error !== undefined) return;
+      if (this.#core.wantsSnapshot(offer)) this.#fetched = fetched!;
+      else this.#parts.transport.discardSnapshot(fetched!);
+      this.#core.step(offer);
+      this.#advanceSoon();
+    });
+  }
+}

@@ -1,0 +1,47 @@
+// The snapshots a node has made for others to fetch. Only the newest can be opened; files that are open stay readable.
+
+import { join } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import type { FileSystem, OpenFile } from '../../lib/log/file-system.js';
+import type { SnapshotFile } from './snapshot-file.js';
+
+export interface OpenSnapshot {
+  readonly snapshot: SnapshotFile;
+  readonly file: OpenFile;
+}
+
+export class SnapshotShelf {
+  readonly directory: string;
+  readonly #fs: FileSystem;
+  #newest: { readonly index: number; readonly snapshot: SnapshotFile } | undefined;
+
+  private constructor(fs: FileSystem, directory: string) {
+    this.#fs = fs;
+    this.directory = directory;
+  }
+
+  /** Removes whatever an earlier process left: this process has not offered it to any node. */
+  static async open(fs: FileSystem, directory: string): Promise<SnapshotShelf> {
+    await fs.makeDirectory(directory);
+    for (const name of await fs.list(directory)) await fs.remove(join(directory, name));
+    return new SnapshotShelf(fs, directory);
+  }
+
+  /** Replaces the snapshot before. Its file can still be read by those who have it open. */
+  put(index: number, snapshot: SnapshotFile): void {
+    const before = this.#newest;
+    this.#newest = { index, snapshot };
+    if (before !== undefined && before.snapshot.path !== snapshot.path)
+      void this.#fs.remove(before.snapshot.path).catch(() => {});
+  }
+
+  /** Throws `not_found` if this is not the newest snapshot; the leader will offer that one. The caller closes the file. */
+  async openSnapshot(index: number): Promise<OpenSnapshot> {
+    const newest = this.#newest;
+    const file = newest?.index === index ? await this.#fs.open(newest.snapshot.path, 'read') : undefined;
+    if (newest === undefined || file === undefined) {
+      throw new CairnError('not_found', `there is no snapshot of ${index}`);
+    }
+    return { snapshot: newest.snapshot, file };
+  }
+}

@@ -1,0 +1,57 @@
+// What numbered files need: the nodes and blocks of all their versions.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import type { Marks, Need, RootKind } from '../../store/gc/root.js';
+import { blockKeys, decodeBlockVersion } from './block-rows.js';
+import { readBlockNode } from './read-node.js';
+
+const prefix = Buffer.from(blockKeys.allVersions()).toString();
+
+export function blockRoots(store: Pick<BlobStore, 'open'>): RootKind {
+  return {
+    prefix,
+    groupOf: (key) => key.slice(0, key.lastIndexOf('/') + 1),
+    holder({ value }) {
+      const { ino } = decodeBlockVersion(value);
+      return { kind: 'blocks', id: `${ino}`, name: async () => `${ino}` };
+    },
+    root({ value }) {
+      const { ino, version, tree } = decodeBlockVersion(value);
+      return {
+        mark: blocksNeed(store, [tree.blob]).mark,
+        describe: async () => `version ${version} of the numbered file ${ino}`,
+      };
+    },
+  };
+}
+
+/** What versions need, by the roots of their trees. */
+export function blocksNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Need {
+  return {
+    async mark(marks) {
+      let isWhole = true;
+      for (const root of roots) isWhole = (await markBelow(store, root, marks)) && isWhole;
+      return isWhole;
+    },
+  };
+}
+
+async function markBelow(store: Pick<BlobStore, 'open'>, hash: BlobHash, marks: Marks): Promise<boolean> {
+  if (!marks.enter(hash)) return true;
+  await nextTurn();
+  try {
+    const { level, parts } = await readBlockNode(store, hash);
+    let isWhole = true;
+    for (const { blob, bytes } of parts.values()) {
+      if (level === 0) marks.add(blob, bytes);
+      else isWhole = (await markBelow(store, blob, marks)) && isWhole;
+    }
+    return isWhole;
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    return false;
+  }
+}

@@ -1,0 +1,42 @@
+// Blocks and nodes that a write has stored, and that no version has yet. They are kept from being collected until the write ends.
+
+import type { BlobHash } from '../../base/digest.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import { NewParts, type NewPartsParts } from '../../store/gc/new-blobs.js';
+import { type BlockNode, type BlockPart, encodeBlockNode } from './block-node.js';
+import type { BlockNodes } from './block-tree.js';
+import { readBlockNode } from './read-node.js';
+
+export class NewBlocks implements BlockNodes {
+  readonly #store: NewPartsParts['store'];
+  readonly #stored: NewParts;
+  /** To be called when a version has the blocks, or none will. */
+  readonly release: () => void;
+
+  constructor(parts: NewPartsParts) {
+    this.#store = parts.store;
+    this.#stored = new NewParts(parts);
+    this.release = this.#stored.release;
+  }
+
+  async add(bytes: Uint8Array): Promise<BlockPart> {
+    return { blob: await this.#write(bytes), blockCount: 1, bytes: bytes.length };
+  }
+
+  read(hash: BlobHash): Promise<BlockNode> {
+    return readBlockNode(this.#store, hash);
+  }
+
+  write(node: BlockNode): Promise<BlobHash> {
+    return this.#write(encodeBlockNode(node));
+  }
+
+  /** Fails with `conflict` when something has been deleted since it was stored. */
+  refuseDeleted(): Promise<void> {
+    return this.#stored.refuseDeleted();
+  }
+
+  async #write(bytes: Uint8Array): Promise<BlobHash> {
+    return (await this.#stored.write(bytes, { expect: digestBlob(bytes) })).hash;
+  }
+}

@@ -1,0 +1,223 @@
+// Names, ids and versions of files: the part of a file that is metadata. A change is one
+// transaction over all rows that it touches, on condition that they still are as they were read.
+// If another change came first, everything is read again. One catalog serves all who change files
+// in this process, so that none of them is outrun by the others again and again.
+
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { checkKeepRule, type KeepRule, unkept } from '../../base/keep-rule.js';
+import { limits } from '../../base/limits.js';
+import { prefixRange, unchanged } from '../../meta/keys.js';
+import { isTooFew, readCounts, sumCounts } from './file-counts.js';
+import type { FileCounts, FileInfo, PageOf, PageRequest } from './file-info.js';
+import { FileRemover } from './file-remover.js';
+import { manifestsNeed } from './file-roots.js';
+import {
+  decodeCounts,
+  decodeFileRow,
+  decodeVersionRow,
+  encodeCounts,
+  encodeFileRow,
+  type FileRow,
+  fileInfo,
+  fileKeys,
+  noFiles,
+  type VersionRow,
+} from './file-rows.js';
+import { ListMarks } from './list-marks.js';
+import type { FoundVersion } from './open-file.js';
+import { readPage, resolvePage } from './page.js';
+import { type FoundFile, foundFile, putVersions } from './put-versions.js';
+import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderParts } from './version-adder.js';
+
+export interface PruneOptions {
+  /** Only versions older than this one. */
+  readonly before?: number | undefined;
+  /** Removes nothing. */
+  readonly isQuestion?: boolean | undefined;
+}
+
+export class FileCatalog {
+  readonly #parts: VersionAdderParts;
+  readonly #adder: VersionAdder;
+  readonly #remover: FileRemover;
+  readonly #marks = new ListMarks();
+
+  constructor(parts: VersionAdderParts) {
+    this.#parts = parts;
+    this.#adder = new VersionAdder(parts);
+    this.#remover = new FileRemover({
+      ...{ kv: parts.kv, adder: this.#adder },
+      read: (fileId) => this.#readById(fileId),
+      letGo: (manifests) => this.#letGo(manifests),
+    });
+  }
+
+  /** See `VersionAdder.add`. */
+  add(added: NewVersion): Promise<FileInfo> {
+    return this.#adder.add(added);
+  }
+
+  /** Fails if `add` would fail now, so that no client sends bytes in vain. */
+  checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
+    return this.#adder.checkNew(added);
+  }
+
+  /** Adds a version with the content of an earlier one. Throws `not_found` if there is no such file or version. */
+  async restore(fileId: string, version: number, when?: Condition): Promise<FileInfo> {
+    return this.#adder.change(async () => {
+      const found = await this.#readById(fileId);
+      when?.(fileInfo(found.row, found.row.latest));
+      const { manifest, contentType } = await this.#version(found.row, version);
+      const row = nextVersion(this.#parts.clock, found.row, { manifest, contentType });
+      const { kv } = this.#parts;
+      const { succeeded } = await putVersions(kv, kv, [{ before: found, row }]);
+      return succeeded ? fileInfo(row, row.latest) : undefined;
+    });
+  }
+
+  /** Throws `not_found` if there is no such file or version. Without `version`, finds the latest. */
+  async find(fileId: string, version?: number): Promise<FoundVersion> {
+    const { row } = await this.#readById(fileId);
+    const found = version === undefined ? row.latest : await this.#version(row, version);
+    return { info: fileInfo(row, found), manifest: found.manifest };
+  }
+
+  async findByName(name: string): Promise<FileInfo | undefined> {
+    const found = await this.#read(fileKeys.byName(name));
+    return found && fileInfo(found.row, found.row.latest);
+  }
+
+  /**
+   * Sorted by the bytes of the names. The first call for a prefix must count all names with it, and
+   * pass over those on earlier pages. As long as no file changes, later calls continue from there.
+   */
+  async list(prefix: string, request: PageRequest): Promise<PageOf<FileInfo>> {
+    const { page, pageSize, skip } = resolvePage(request);
+    const { kv } = this.#parts;
+    const range = prefixRange(fileKeys.byName(prefix));
+    const { revision, counts } = await this.#allCounts();
+    this.#marks.turnTo(revision);
+    const total = prefix === '' ? counts.files : (this.#marks.total(prefix) ?? (await kv.count(range)));
+    const found = await readPage(kv, range, { page, pageSize, skip }, this.#marks.nearest(prefix, skip));
+    this.#marks.remember(revision, prefix, total, skip + found.length, found.at(-1)?.key);
+    const items = found.map(({ value }) => decodeFileRow(value)).map((row) => fileInfo(row, row.latest));
+    return { items, total, page, pageSize };
+  }
+
+  /** The newest version comes first. Throws `not_found` if there is no such file. */
+  async versions(fileId: string, request: PageRequest): Promise<PageOf<FileInfo>> {
+    const { page, pageSize, skip } = resolvePage(request);
+    const { row } = await this.#readById(fileId);
+    const { latest, versions: total } = row;
+    // Where no version was removed, the numbers say where a page begins. Otherwise those before it are passed over.
+    let left = total === latest.version ? 0 : skip;
+    const items: FileInfo[] = [];
+    for await (const version of this.#newestFirst(fileId, latest.version - skip + left)) {
+      if (left-- > 0) continue;
+      items.push(fileInfo(row, version));
+      if (items.length === pageSize) break;
+    }
+    return { items, total, page, pageSize };
+  }
+
+  /** From this version on. */
+  async *#newestFirst(fileId: string, from: number): AsyncGenerator<VersionRow> {
+    const step = limits.filesPageCountMax;
+    for (let newest = from; newest > 0; newest -= step) {
+      const oldest = Math.max(1, newest - step + 1);
+      const range = { start: fileKeys.version(fileId, oldest), end: fileKeys.version(fileId, newest + 1) };
+      const { items } = await this.#parts.kv.range(range);
+      yield* items.map(({ value }) => decodeVersionRow(value)).reverse();
+    }
+  }
+
+  /** See `FileService.prune`. */
+  async prune(fileId: string, rule: KeepRule, { before, isQuestion = false }: PruneOptions = {}): Promise<FileInfo[]> {
+    checkKeepRule(rule);
+    const pruned = await this.#adder.change(async () => {
+      const found = await this.#readById(fileId);
+      const versions = await unkept(this.#newestFirst(fileId, found.row.latest.version), rule, before);
+      const isDone = isQuestion || versions.length === 0 || (await this.#remove(found, versions));
+      return isDone ? versions.map((version) => fileInfo(found.row, version)) : undefined;
+    });
+    if (!isQuestion) this.#letGo(pruned.map(({ manifest }) => manifest));
+    return pruned;
+  }
+
+  /** Whether they were removed: not, when the file or its counts changed since they were read. The latest version must stay. */
+  async #remove({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<boolean> {
+    const { fileId, name } = row;
+    const counts = await readCounts(this.#parts.kv, fileId);
+    const sumOf = (field: 'chunkCount' | 'bytes') => versions.reduce((sum, { manifest }) => sum + manifest[field], 0);
+    const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
+    const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
+    const left = sumCounts(counts.counts, less);
+    if (isTooFew(left)) return false;
+    const value = encodeFileRow({
+      ...row,
+      versions: row.versions - versions.length,
+      chunks: row.chunks - chunks,
+      bytes: row.bytes - bytes,
+    });
+    const { succeeded } = await this.#parts.kv.txn({
+      compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
+      success: [
+        { kind: 'put', key: fileKeys.byId(fileId), value },
+        { kind: 'put', key: fileKeys.byName(name), value },
+        { kind: 'put', key: counts.key, value: encodeCounts(left) },
+        ...versions.map(({ version }) => {
+          return { kind: 'delete', range: { start: fileKeys.version(fileId, version) } } as const;
+        }),
+      ],
+    });
+    return succeeded;
+  }
+
+  /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
+  delete(fileId: string, when?: Condition): Promise<void> {
+    return this.#remover.delete(fileId, when);
+  }
+
+  #letGo(manifests: readonly BlobHash[]): void {
+    const { store, retention } = this.#parts;
+    retention.letGo(manifestsNeed(store, manifests));
+  }
+
+  async counts(): Promise<FileCounts> {
+    return (await this.#allCounts()).counts;
+  }
+
+  /** The counts of all files together, with the revision of the last change of any file. */
+  async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
+    const { items } = await this.#parts.kv.range(prefixRange(fileKeys.counts()));
+    const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
+    return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
+  }
+
+  async #read(key: Uint8Array): Promise<FoundFile | undefined> {
+    return foundFile(await this.#parts.kv.get(key));
+  }
+
+  async #readById(fileId: string): Promise<FoundFile> {
+    const found = isFileId(fileId) ? await this.#read(fileKeys.byId(fileId)) : undefined;
+    if (found === undefined) throw notFound(`there is no file ${JSON.stringify(fileId)}`, fileId);
+    return found;
+  }
+
+  async #version({ fileId, latest }: FileRow, version: number): Promise<VersionRow> {
+    if (version === latest.version) return latest;
+    const exists = Number.isInteger(version) && version >= 1 && version < latest.version;
+    const item = exists ? await this.#parts.kv.get(fileKeys.version(fileId, version)) : undefined;
+    if (item === undefined) throw notFound(`${fileId} has no version ${version}`, fileId, version);
+    return decodeVersionRow(item.value);
+  }
+}
+
+function isFileId(text: string): boolean {
+  return /^f_[0-9a-f]{12,64}$/.test(text);
+}
+
+function notFound(message: string, fileId: string, version?: number): CairnError {
+  return new CairnError('not_found', message, { subject: { kind: 'file', id: fileId, version } });
+}

@@ -1,0 +1,124 @@
+// What versions of files and uploads under way need: their chunks, the nodes of their manifests, and bytes that are no chunk yet.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, parseHash } from '../../base/digest.js';
+import { type ManifestBuilder, savedNodes } from '../../format/chunk/manifest-builder.js';
+import type { ManifestNode } from '../../format/chunk/manifest-node.js';
+import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
+import { keyText } from '../../meta/keys.js';
+import type { RootParts } from '../../store/gc/data-kind.js';
+import type { Marks, Need, RootKind } from '../../store/gc/root.js';
+import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
+import { decodeUploadRow, uploadKeys } from './upload-rows.js';
+
+const versionsPrefix = Buffer.from(fileKeys.allVersions()).toString();
+const sessionsPrefix = Buffer.from(uploadKeys.sessions()).toString();
+const chunksPrefix = Buffer.from(uploadKeys.allChunks()).toString();
+
+export function fileRoots({ store, kv }: RootParts): RootKind {
+  const idOf = (key: Uint8Array) => keyText(key).slice(versionsPrefix.length).split('/')[0]!;
+  const nameOf = async (fileId: string) => {
+    const file = await kv.get(fileKeys.byId(fileId));
+    return file === undefined ? fileId : decodeFileRow(file.value).name;
+  };
+  return {
+    prefix: versionsPrefix,
+    // A group has the files whose ids, which are random, begin with the same five digits after `f_`: one of a million, so that few
+    // others are read again when it is deleted, and never more groups than a million.
+    groupOf: (key) => key.slice(0, versionsPrefix.length + 7),
+    holder: ({ key }) => ({ kind: 'file', id: idOf(key), name: () => nameOf(idOf(key)) }),
+    root({ key, value }) {
+      const { version, manifest } = decodeVersionRow(value);
+      return {
+        mark: (marks) => markManifest(store, manifest.root, marks),
+        async describe() {
+          return `version ${version} of the file ${JSON.stringify(await nameOf(idOf(key)))}`;
+        },
+      };
+    },
+  };
+}
+
+export function uploadRoots({ store, kv }: RootParts): RootKind[] {
+  const uploads: RootKind = {
+    prefix: chunksPrefix,
+    groupOf: () => chunksPrefix,
+    root({ key, value }) {
+      const uploadId = keyText(key).slice(chunksPrefix.length);
+      return {
+        mark: savedNeed(store, value).mark,
+        async describe() {
+          const upload = await kv.get(uploadKeys.session(uploadId));
+          const name = upload === undefined ? '' : ` of ${JSON.stringify(decodeUploadRow(upload.value).name)}`;
+          return `the upload ${uploadId}${name}`;
+        },
+      };
+    },
+  };
+  const tails: RootKind = {
+    prefix: sessionsPrefix,
+    groupOf: () => sessionsPrefix,
+    root({ value }) {
+      const { name, tail } = decodeUploadRow(value);
+      return {
+        async mark(marks) {
+          if (tail?.blob !== undefined) marks.add(parseHash(tail.blob), tail.size);
+          return true;
+        },
+        describe: async () => `an upload of ${JSON.stringify(name)}`,
+      };
+    },
+  };
+  return [uploads, tails];
+}
+
+/** What versions of files need, by the roots of their manifests. */
+export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Need {
+  return {
+    async mark(marks) {
+      let isWhole = true;
+      for (const root of roots) isWhole = (await markManifest(store, root, marks)) && isWhole;
+      return isWhole;
+    },
+  };
+}
+
+/** What an upload needs, according to the saved nodes of its manifest. */
+export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Need {
+  return {
+    async mark(marks) {
+      let isWhole = true;
+      for (const node of savedNodes(saved)) isWhole = (await markBelow(store, node, marks)) && isWhole;
+      return isWhole;
+    },
+  };
+}
+
+/** What an upload under way needs at the moment when `mark` is called. */
+export function builderNeed(store: Pick<BlobStore, 'open'>, builder: ManifestBuilder): Need {
+  return {
+    async mark(marks) {
+      const { stored, open, nodes } = builder.soFar;
+      for (const node of nodes) marks.add(node);
+      for (const { digest } of open) marks.add(digest.hash);
+      const roots = stored.map(({ root }) => root);
+      return manifestsNeed(store, roots).mark(marks);
+    },
+  };
+}
+
+async function markManifest(store: Pick<BlobStore, 'open'>, root: BlobHash, marks: Marks): Promise<boolean> {
+  let isWhole = true;
+  for await (const { node } of manifestNodes(store, root, { enters: (hash) => marks.enter(hash) })) {
+    if (node === undefined) isWhole = false;
+    else if ('chunks' in node) for (const { digest } of node.chunks) marks.add(digest.hash, digest.size);
+  }
+  return isWhole;
+}
+
+async function markBelow(store: Pick<BlobStore, 'open'>, node: ManifestNode, marks: Marks): Promise<boolean> {
+  let isWhole = true;
+  if ('chunks' in node) for (const { digest } of node.chunks) marks.add(digest.hash, digest.size);
+  else for (const part of node.parts) isWhole = (await markManifest(store, part.node, marks)) && isWhole;
+  return isWhole;
+}

@@ -1,0 +1,130 @@
+// How files lie in the metadata (docs/FORMATS.md, "Files in the metadata"). A file's row stands under its id and under its
+// name, the same bytes twice, and changes with every version; each version has a row of its own.
+
+import { formatHash, parseHash } from '../../base/digest.js';
+import { assert } from '../../base/errors.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
+import { textKey } from '../../meta/keys.js';
+import type { FileCounts, FileInfo } from './file-info.js';
+
+export interface VersionRow {
+  readonly version: number;
+  readonly manifest: Manifest;
+  readonly contentType: string | undefined;
+  /** Milliseconds since the Unix epoch. */
+  readonly storedAt: number;
+}
+
+export interface FileRow {
+  readonly fileId: string;
+  readonly name: string;
+  readonly createdAt: number;
+  readonly latest: VersionRow;
+  /** How many versions there are: fewer than the number of the latest when old ones were removed. */
+  readonly versions: number;
+  /** Sums over all versions. */
+  readonly chunks: number;
+  readonly bytes: number;
+}
+
+export const noFiles: FileCounts = { files: 0, versions: 0, chunks: 0, bytes: 0 };
+
+export const fileKeys = {
+  byId: (fileId: string) => textKey(`file/id/${fileId}`),
+  byName: (name: string) => textKey(`file/name/${name}`),
+  allVersions: () => textKey('file/version/'),
+  versions: (fileId: string) => textKey(`file/version/${fileId}/`),
+  version: (fileId: string, version: number) => textKey(`file/version/${fileId}/${hex16(version)}`),
+  counts: () => textKey('file/count/'),
+  countsOf: (fileId: string) => textKey(`file/count/${countsRowOf(fileId)}`),
+};
+
+/** Counts are spread over 256 rows, so that uploads at the same time seldom meet at one. */
+export function countsRowOf(fileId: string): string {
+  return fileId.slice(2, 4);
+}
+
+function hex16(version: number): string {
+  return version.toString(16).padStart(16, '0');
+}
+
+export function fileInfo({ fileId, name, createdAt }: FileRow, version: VersionRow): FileInfo {
+  const { manifest, contentType, storedAt } = version;
+  return {
+    fileId,
+    name,
+    version: version.version,
+    size: manifest.bytes,
+    chunkCount: manifest.chunkCount,
+    contentType,
+    manifest: manifest.root,
+    createdAt,
+    modifiedAt: storedAt,
+  };
+}
+
+interface VersionJson {
+  readonly version: number;
+  readonly manifest: string;
+  readonly bytes: number;
+  readonly chunks: number;
+  readonly type?: string | undefined;
+  readonly stored: number;
+}
+
+interface FileJson {
+  readonly id: string;
+  readonly name: string;
+  readonly created: number;
+  readonly latest: VersionJson;
+  /** Absent when none was removed. */
+  readonly versions?: number | undefined;
+  readonly chunks: number;
+  readonly bytes: number;
+}
+
+function versionJson({ version, manifest, contentType, storedAt }: VersionRow): VersionJson {
+  const { root, bytes, chunkCount } = manifest;
+  return { version, manifest: formatHash(root), bytes, chunks: chunkCount, type: contentType, stored: storedAt };
+}
+
+function versionOf({ version, manifest, bytes, chunks, type, stored }: VersionJson): VersionRow {
+  const root = parseHash(manifest);
+  return { version, manifest: { root, bytes, chunkCount: chunks }, contentType: type, storedAt: stored };
+}
+
+export function encodeVersionRow(row: VersionRow): Uint8Array {
+  return encodeJsonRow(versionJson(row));
+}
+
+export function decodeVersionRow(value: Uint8Array): VersionRow {
+  return versionOf(decodeJsonRow(value) as VersionJson);
+}
+
+export function encodeFileRow({ fileId, name, createdAt, latest, versions, chunks, bytes }: FileRow): Uint8Array {
+  return encodeJsonRow({
+    id: fileId,
+    name,
+    created: createdAt,
+    latest: versionJson(latest),
+    versions: versions === latest.version ? undefined : versions,
+    chunks,
+    bytes,
+  } satisfies FileJson);
+}
+
+export function decodeFileRow(value: Uint8Array): FileRow {
+  const { id, name, created, latest, versions = latest.version, ...sums } = decodeJsonRow(value) as FileJson;
+  const { chunks, bytes } = sums;
+  return { fileId: id, name, createdAt: created, latest: versionOf(latest), versions, chunks, bytes };
+}
+
+export function encodeCounts(counts: FileCounts): Uint8Array {
+  assert(counts.files >= 0 && counts.chunks >= 0, 'nothing is deleted twice');
+  return encodeJsonRow(counts);
+}
+
+export function decodeCounts(value: Uint8Array | undefined): FileCounts {
+  return value === undefined ? noFiles : (decodeJsonRow(value) as FileCounts);
+}

@@ -1,0 +1,36 @@
+// A `BlobStore` whose callers rely on so many copies of everything that they store.
+
+import type {
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  NamedBlob,
+  StatOptions,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
+import { ForwardingStore } from '../../base/forwarding-store.js';
+
+export class CopyingStore extends ForwardingStore {
+  readonly #copiesMin: number;
+
+  constructor(store: BlobStore, copiesMin: number) {
+    super(store);
+    this.#copiesMin = copiesMin;
+  }
+
+  override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+    return super.stat(hashes, { ...options, copiesMin: this.#copiesMin });
+  }
+
+  override write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
+    return super.write(source, { ...options, copiesMin: this.#copiesMin });
+  }
+
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    return super.writeMany(blobs, { ...options, copiesMin: this.#copiesMin });
+  }
+}

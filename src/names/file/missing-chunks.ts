@@ -1,0 +1,42 @@
+// Checks that all chunks of a file are still in the store. They were when the file was written, but one may have been deleted
+// since, or the servers that had it may have gone.
+
+import { blobPieces } from '../../base/blob-pieces.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
+
+type Store = Pick<BlobStore, 'open' | 'stat' | 'write'>;
+
+/** Throws `conflict` if a chunk, or a node of the manifest, is missing. Those that are left in too few copies are stored again. */
+export async function refuseMissingChunks(
+  store: Store,
+  { root }: Pick<Manifest, 'root'>,
+  signal?: AbortSignal,
+): Promise<void> {
+  for await (const { hash, node } of manifestNodes(store, root, { signal })) {
+    if (node === undefined) throw deleted(hash);
+    const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
+    const hashes = [hash, ...chunks];
+    const stats = await store.stat(hashes, { held: true });
+    const missing = new Map(hashes.filter((_, index) => stats[index] === undefined).map((one) => [hashKey(one), one]));
+    for (const one of missing.values()) await storeAgain(store, one);
+  }
+}
+
+async function storeAgain(store: Store, hash: BlobHash): Promise<void> {
+  try {
+    const copy = await store.open(hash);
+    if (copy === undefined) throw deleted(hash);
+    await store.write(blobPieces(copy), { expect: copy.digest, part: true }).finally(() => copy.close());
+  } catch (error) {
+    // What is damaged counts as missing.
+    throw errorCode(error) === 'corrupt' ? deleted(hash) : error;
+  }
+}
+
+function deleted(hash: BlobHash): CairnError {
+  return new CairnError('conflict', `${formatHash(hash)}, a part of the file, was deleted meanwhile: upload it again`);
+}

@@ -1,0 +1,128 @@
+// Reads a file, or a range of it, from its chunks. The next piece is read while the
+// caller uses the one before. Each piece lies in one chunk. A chunk that is gone, or
+// is not what the manifest says, is the error `corrupt`, and never yields other bytes.
+
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { BufferPair } from '../../base/node/buffer-pair.js';
+import { PieceSize } from '../../base/piece-size.js';
+import type { ByteRange } from '../../base/range.js';
+import { formatChunkId } from '../../format/chunk/chunk.js';
+import type { Manifest } from '../../format/chunk/manifest-builder.js';
+import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
+import { type CutPiece, PieceAhead } from './piece-ahead.js';
+
+export interface ReadFileParts {
+  readonly store: Pick<BlobStore, 'open'>;
+  readonly manifest: Manifest;
+  /** Lies inside the file. */
+  readonly range: ByteRange;
+  readonly signal?: AbortSignal | undefined;
+  /** Grants the memory for pieces that are larger than the first. */
+  readonly budget: ByteBudget;
+  readonly clock: Clock;
+  /** The caller does not use a piece any more when it asks for the next, so two buffers are used in turns. */
+  readonly recycles?: true | undefined;
+}
+
+/**
+ * Pieces have 64 KiB at first, and up to 1 MiB as the budget grants it. They belong to
+ * the caller, unless `recycles` is set. Fails with `canceled` once the signal is raised.
+ */
+export async function* readFile(parts: ReadFileParts): AsyncGenerator<Uint8Array> {
+  const size = new PieceSize(parts.budget);
+  const buffers = parts.recycles && new BufferPair();
+  const pieces = cutPieces(parts, size, buffers);
+  const onStalled = () => {
+    size.shrink();
+    buffers?.forget();
+  };
+  const ask = () => new PieceAhead(pieces, parts.clock, onStalled);
+  let ahead = ask();
+  try {
+    for (let piece = await ahead.take(); piece !== undefined; piece = await ahead.take()) {
+      size.taken(piece.length);
+      ahead = ask();
+      yield piece;
+    }
+  } finally {
+    await ahead.drop();
+    await pieces.return(undefined);
+    size.giveBack();
+  }
+}
+
+async function* cutPieces(
+  parts: ReadFileParts,
+  size: PieceSize,
+  buffers: BufferPair | undefined,
+): AsyncGenerator<CutPiece> {
+  const { store, manifest, range, signal } = parts;
+  for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
+    const end = Math.min(chunk.digest.size, range.end - chunk.offset);
+    for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
+      refuseWhenCanceled(signal);
+      // Pieces end where the blob's blocks do, so that no block is read twice.
+      const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
+      const piece = { start, end: Math.min(aligned, end) };
+      const bytes = await handle.read(piece, buffers?.scratchFor(piece, chunk.digest.size));
+      yield { bytes, again: () => readChunk(store, chunk, piece) };
+      start = piece.end;
+      size.grow();
+    }
+  }
+}
+
+interface OpenedChunk {
+  readonly chunk: PlacedChunk;
+  readonly handle: BlobHandle;
+}
+
+/** Opens the next chunk while the caller reads the one before, and closes each when the caller is done with it. */
+async function* openChunks(
+  store: Pick<BlobStore, 'open'>,
+  chunks: AsyncGenerator<PlacedChunk>,
+): AsyncGenerator<OpenedChunk> {
+  const openNext = async (): Promise<OpenedChunk | undefined> => {
+    const { value: chunk, done } = await chunks.next();
+    return done ? undefined : { chunk, handle: await openChunk(store, chunk) };
+  };
+  let next = openNext();
+  try {
+    for (let opened = await next; opened !== undefined; opened = await next) {
+      next = openNext();
+      // Whoever leaves early does not hear that it failed.
+      next.catch(() => {});
+      try {
+        yield opened;
+      } finally {
+        await opened.handle.close();
+      }
+    }
+  } finally {
+    const unused = await next.catch(() => undefined);
+    await unused?.handle.close();
+    await chunks.return(undefined);
+  }
+}
+
+async function readChunk(store: Pick<BlobStore, 'open'>, chunk: PlacedChunk, range: ByteRange): Promise<Uint8Array> {
+  const handle = await openChunk(store, chunk);
+  try {
+    return await handle.read(range);
+  } finally {
+    await handle.close();
+  }
+}
+
+async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: PlacedChunk): Promise<BlobHandle> {
+  const handle = await store.open(digest.hash);
+  if (handle !== undefined && handle.digest.size === digest.size) return handle;
+  await handle?.close();
+  const id = formatChunkId(digest);
+  throw new CairnError('corrupt', `the chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
+}

@@ -1,0 +1,60 @@
+// What an upload session has received, by size and checksum. With that a client
+// can tell whether it is the beginning of the file that it wants to send.
+
+import type { BlobStore } from '../../../base/blob-store.js';
+import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
+import { ManifestReader } from '../../../format/chunk/manifest-reader.js';
+import type { KvStore, OperationResult } from '../../../meta/kv.js';
+import type { PageOf, PageRequest } from '../file-info.js';
+import { chunksPage } from '../list-chunks.js';
+import { decodeUploadRow, uploadKeys } from '../upload-rows.js';
+import { readUpload } from './upload-writer.js';
+
+export interface ReceivedChunk {
+  readonly size: number;
+  /** 32 bytes. */
+  readonly sha256: Uint8Array;
+}
+
+/**
+ * The whole chunks in order, and last the bytes after them: together, all bytes
+ * up to the session's offset. Throws `not_found` if there is no such session.
+ */
+export async function receivedChunks(
+  { kv, store }: { readonly kv: KvStore; readonly store: BlobStore },
+  uploadId: string,
+  request: PageRequest,
+): Promise<PageOf<ReceivedChunk>> {
+  const { page, pageSize, skip } = chunksPage(request);
+  await readUpload(kv, uploadId);
+  // Both rows must be read at the same moment, since a part may be arriving.
+  const reads = [uploadKeys.session(uploadId), uploadKeys.chunks(uploadId)];
+  const { results } = await kv.txn({ success: reads.map((start) => ({ kind: 'range', range: { start } })) });
+  const [session, saved] = results.map(firstValue);
+  if (session === undefined) return receivedChunks({ kv, store }, uploadId, request);
+  const { stored, open } = saved === undefined ? nothing : ManifestBuilder.restore(store, saved).soFar;
+  const { tail } = decodeUploadRow(session);
+  const rest: ReceivedChunk[] = open.map(({ digest, sha256 }) => ({ size: digest.size, sha256 }));
+  if (tail?.sha256 !== undefined) rest.push({ size: tail.size, sha256: Buffer.from(tail.sha256, 'hex') });
+
+  const items: ReceivedChunk[] = [];
+  let before = 0;
+  for (const manifest of stored) {
+    const from = Math.max(0, skip - before);
+    before += manifest.chunkCount;
+    if (from >= manifest.chunkCount) continue;
+    for await (const { digest, sha256 } of new ManifestReader(store, manifest).chunksFrom(from)) {
+      if (items.length === pageSize) break;
+      items.push({ size: digest.size, sha256 });
+    }
+  }
+  const from = Math.max(0, skip - before);
+  items.push(...rest.slice(from, from + pageSize - items.length));
+  return { items, total: before + rest.length, page, pageSize };
+}
+
+const nothing = { stored: [], open: [] } as const;
+
+function firstValue(result: OperationResult): Uint8Array | undefined {
+  return result.kind === 'range' ? result.items[0]?.value : undefined;
+}

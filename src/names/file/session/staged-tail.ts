@@ -1,0 +1,124 @@
+// The tail of an upload session: the bytes of its unfinished chunk, in the staging area, with their checksum.
+
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import { type Digest, parseHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { crc32 } from '../../../base/node/crc32.js';
+import type { Staging, StagingArea } from '../../../base/staging.js';
+import type { ChunkSpill } from '../chunk-spill.js';
+import type { TailRow } from '../upload-rows.js';
+
+export class StagedTail {
+  readonly name: string;
+  readonly #staging: Staging;
+  #checksum: number;
+
+  private constructor(name: string, staging: Staging, checksum: number) {
+    this.name = name;
+    this.#staging = staging;
+    this.#checksum = checksum;
+  }
+
+  /** Makes an empty tail. Bytes that were staged under its name are cut off. */
+  static async create(area: StagingArea, name: string): Promise<StagedTail> {
+    const staging = await area.open(name, 0);
+    if (staging === undefined) throw new CairnError('storage', `nothing can be staged as ${name}`);
+    return new StagedTail(name, staging, 0);
+  }
+
+  /** Opens the tail that a session's row describes. Undefined if its bytes are gone. The caller must check them with `isIntact`. */
+  static async open(area: StagingArea, { name, size, checksum }: TailRow): Promise<StagedTail | undefined> {
+    const staging = await area.open(name, size);
+    return staging && new StagedTail(name, staging, checksum);
+  }
+
+  /** Stages bytes that another node has staged. Undefined if it left no blob of them. */
+  static async fetch(
+    area: StagingArea,
+    { name, blob }: TailRow,
+    store: Pick<BlobStore, 'open'>,
+  ): Promise<StagedTail | undefined> {
+    const handle = blob === undefined ? undefined : await store.open(parseHash(blob));
+    if (handle === undefined) return undefined;
+    const tail = await StagedTail.create(area, name);
+    try {
+      for await (const piece of blobPieces(handle)) await tail.append(piece);
+      return tail;
+    } catch (error) {
+      await tail.close();
+      throw error;
+    } finally {
+      await handle.close();
+    }
+  }
+
+  get size(): number {
+    return this.#staging.size;
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    if (bytes.length === 0) return;
+    await this.#staging.append(bytes);
+    this.#checksum = crc32(bytes, this.#checksum);
+  }
+
+  /** Makes the bytes durable. Returns what the session's row must say about them. */
+  async sync(): Promise<TailRow> {
+    await this.#staging.sync();
+    return { name: this.name, size: this.size, checksum: this.#checksum };
+  }
+
+  /** Whether all bytes are there and are those that were staged. */
+  async isIntact(): Promise<boolean> {
+    let checksum = 0;
+    for await (const piece of this.pieces()) checksum = crc32(piece, checksum);
+    return checksum === this.#checksum;
+  }
+
+  async *pieces(): AsyncGenerator<Uint8Array> {
+    const { size } = this;
+    for (let start = 0; start < size; start += limits.readBytesMax) {
+      yield await this.#staging.read({ start, end: Math.min(size, start + limits.readBytesMax) });
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#staging.close();
+  }
+}
+
+/** Writes a chunk that has outgrown memory to its session's tail. Bytes that are staged already are not written again. */
+export class TailSpill implements ChunkSpill {
+  readonly #store: Pick<BlobStore, 'write'>;
+  readonly #tail: StagedTail;
+  #size = 0;
+
+  constructor(store: Pick<BlobStore, 'write'>, tail: StagedTail) {
+    this.#store = store;
+    this.#tail = tail;
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    const staged = Math.max(0, Math.min(this.#tail.size - this.#size, bytes.length));
+    this.#size += bytes.length;
+    await this.#tail.append(bytes.subarray(staged));
+  }
+
+  async finish(): Promise<Digest> {
+    return (await this.#store.write(this.#whole(), { part: true })).digest;
+  }
+
+  /** The chunk without a byte that may follow it in the tail, and belongs to the next chunk. */
+  async *#whole(): AsyncGenerator<Uint8Array> {
+    let left = this.#size;
+    for await (const piece of this.#tail.pieces()) {
+      yield piece.subarray(0, left);
+      left -= Math.min(left, piece.length);
+    }
+  }
+
+  /** Does nothing, since the tail belongs to the session. */
+  async discard(): Promise<void> {}
+}

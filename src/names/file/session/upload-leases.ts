@@ -1,0 +1,87 @@
+// Lets only one request of this process at a time work on an upload session. A request that receives bytes
+// keeps its session. But if it has stalled, as a broken connection does, the next request interrupts it.
+
+import type { Clock } from '../../../base/clock.js';
+import { limits } from '../../../base/limits.js';
+import { changedByAnother } from './upload-writer.js';
+
+export interface UploadLease {
+  /** Must be called when bytes arrive. A holder that does not call it for long has stalled. */
+  moved(): void;
+  /** Sets what interrupts the holder. It is called at once if the holder should have been interrupted before. */
+  onInterrupt(interrupt: (reason: unknown) => void): void;
+  release(): void;
+}
+
+interface Held {
+  lastMoved: number;
+  interrupt: (reason: unknown) => void;
+  interrupted: { readonly reason: unknown } | undefined;
+  readonly released: Promise<void>;
+}
+
+export class UploadLeases {
+  readonly #clock: Clock;
+  readonly #held = new Map<string, Held>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  isHeld(uploadId: string): boolean {
+    return this.#held.has(uploadId);
+  }
+
+  /** Throws `conflict` while another request holds the session and has not stalled. */
+  async take(uploadId: string): Promise<UploadLease> {
+    const held = this.#held.get(uploadId);
+    if (held !== undefined) {
+      const quiet = this.#clock.monotonic() - held.lastMoved;
+      if (quiet < limits.uploadStalledMilliseconds) throw changedByAnother(uploadId);
+      await this.interrupt(uploadId, changedByAnother(uploadId));
+      // Another request that also waited may have taken the session first.
+      if (this.#held.has(uploadId)) throw changedByAnother(uploadId);
+    }
+    return this.#grant(uploadId);
+  }
+
+  /** Interrupts the holder of a session, if there is one. Resolves when it has released the session. */
+  async interrupt(uploadId: string, reason: unknown): Promise<void> {
+    const held = this.#held.get(uploadId);
+    if (held === undefined) return;
+    held.interrupted ??= { reason };
+    held.interrupt(reason);
+    await held.released;
+  }
+
+  async interruptAll(reason: unknown): Promise<void> {
+    await Promise.all([...this.#held.keys()].map((uploadId) => this.interrupt(uploadId, reason)));
+  }
+
+  #grant(uploadId: string): UploadLease {
+    const { promise: released, resolve } = promiseWithResolvers();
+    const held: Held = { lastMoved: this.#clock.monotonic(), interrupt: () => {}, interrupted: undefined, released };
+    this.#held.set(uploadId, held);
+    return {
+      moved: () => {
+        held.lastMoved = this.#clock.monotonic();
+      },
+      onInterrupt: (interrupt) => {
+        held.interrupt = interrupt;
+        if (held.interrupted !== undefined) interrupt(held.interrupted.reason);
+      },
+      release: () => {
+        this.#held.delete(uploadId);
+        resolve();
+      },
+    };
+  }
+}
+
+function promiseWithResolvers(): { promise: Promise<void>; resolve: () => void } {
+  let resolve = () => {};
+  const promise = new Promise<void>((settle) => {
+    resolve = settle;
+  });
+  return { promise, resolve };
+}

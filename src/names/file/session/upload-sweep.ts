@@ -1,0 +1,84 @@
+// Ends sessions that nobody goes on with, and forgets complete ones; removes staged bytes that no session names.
+
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import type { StagingArea } from '../../../base/staging.js';
+import { prefixRange } from '../../../meta/keys.js';
+import type { KeyRange, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
+import type { Retention } from '../../../store/gc/retaining-store.js';
+import { savedNeed } from '../file-roots.js';
+import { decodeDoneRow, decodeUploadRow, uploadKeys } from '../upload-rows.js';
+import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js';
+
+export interface DropParts {
+  readonly store: Pick<BlobStore, 'open'>;
+  readonly retention: Pick<Retention, 'letGo'>;
+  readonly kv: KvStore;
+  readonly staging: StagingArea;
+}
+
+export interface SweepParts extends DropParts {
+  readonly clock: Clock;
+  /** No session expires before this time. */
+  readonly expiresFrom: number;
+  /** Does the work, unless a request works on the session at this moment. */
+  readonly unlessHeld: (uploadId: string, work: () => Promise<void>) => Promise<void>;
+}
+
+/** The operations that delete a session. */
+export function deletesOf(uploadId: string): readonly Operation[] {
+  return [
+    { kind: 'delete', range: { start: uploadKeys.session(uploadId) } },
+    { kind: 'delete', range: { start: uploadKeys.chunks(uploadId) } },
+  ];
+}
+
+/** Deletes a session, unless it was changed since it was read. */
+export async function dropUpload({ store, retention, kv, staging }: DropParts, held: HeldUpload): Promise<void> {
+  const { uploadId, tail } = held.row;
+  const saved = await kv.get(uploadKeys.chunks(uploadId));
+  const { succeeded } = await kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
+  if (!succeeded) return;
+  if (saved !== undefined) retention.letGo(savedNeed(store, saved.value));
+  if (tail !== undefined) await staging.remove(tail.name);
+}
+
+async function dropExpired(parts: SweepParts): Promise<void> {
+  const { kv, clock, expiresFrom, unlessHeld } = parts;
+  const now = clock.now();
+  if (now < expiresFrom) return;
+  for await (const { value, revision } of keysOf(kv, prefixRange(uploadKeys.sessions()))) {
+    const row = decodeUploadRow(value);
+    if (row.expiresAt <= now) await unlessHeld(row.uploadId, () => dropUpload(parts, { row, revision }));
+  }
+  for await (const { key, value } of keysOf(kv, prefixRange(uploadKeys.allDone()))) {
+    if (decodeDoneRow(value).expiresAt <= now) await kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
+  }
+}
+
+export async function sweepUploads(parts: SweepParts): Promise<void> {
+  const { kv, staging, unlessHeld } = parts;
+  await dropExpired(parts);
+  for (const name of await staging.names()) {
+    const uploadId = name.split('.')[0]!;
+    if (!isUploadId(uploadId)) continue;
+    const isNamed = async () => {
+      const item = await kv.get(uploadKeys.session(uploadId));
+      return item !== undefined && decodeUploadRow(item.value).tail?.name === name;
+    };
+    if (await isNamed()) continue;
+    await unlessHeld(uploadId, async () => {
+      if (!(await isNamed())) await staging.remove(name);
+    });
+  }
+}
+
+async function* keysOf(kv: KvStore, range: KeyRange): AsyncGenerator<KeyValue> {
+  let after: Uint8Array | undefined;
+  for (let more = true; more; ) {
+    const page = await kv.range(range, { after });
+    yield* page.items;
+    after = page.items.at(-1)?.key;
+    more = page.more;
+  }
+}

@@ -1,0 +1,213 @@
+// Takes in bytes of one upload session. Whole chunks go to the store, and the bytes after them to the staging area; in a cluster also
+// to the store, so that any node can go on.
+// Then the session's row is updated. After a pause, chunking continues where the last whole chunk ended. So an
+// upload in many parts is cut into the same chunks as one in a single part, and completing it needs no second pass.
+
+import { type BlobHash, formatHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { StagingArea } from '../../../base/staging.js';
+import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
+import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
+import { ChunkWriter } from '../chunk-writer.js';
+import { builderNeed } from '../file-roots.js';
+import type { FileServiceParts } from '../file-service.js';
+import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
+import { StagedTail, TailSpill } from './staged-tail.js';
+
+export interface UploadWriterParts extends Pick<FileServiceParts, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
+  readonly staging: StagingArea;
+  /** Whether other nodes may go on with an upload, which have the same store and metadata, but not what is staged here. */
+  readonly isShared: () => boolean;
+}
+
+/** A session's row as it was last read or written. It is written again only if nobody has changed it since. */
+export interface HeldUpload {
+  readonly row: UploadRow;
+  readonly revision: number;
+}
+
+/** Throws `not_found` if there is no such session. */
+export async function readUpload(kv: KvStore, uploadId: string): Promise<HeldUpload> {
+  const item = isUploadId(uploadId) ? await kv.get(uploadKeys.session(uploadId)) : undefined;
+  if (item === undefined) throw noSuchUpload(uploadId);
+  return { row: decodeUploadRow(item.value), revision: item.revision };
+}
+
+export function noSuchUpload(uploadId: string): CairnError {
+  const subject = { kind: 'upload', id: uploadId } as const;
+  return new CairnError('not_found', `there is no upload ${JSON.stringify(uploadId)}`, { subject });
+}
+
+export function isUploadId(text: string): boolean {
+  return /^u_[0-9a-f]{32}$/.test(text);
+}
+
+export function uploadUnchanged({ row, revision }: HeldUpload): Compare {
+  return { key: uploadKeys.session(row.uploadId), target: 'revision', is: '=', value: revision };
+}
+
+/** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
+export class UploadWriter {
+  readonly #parts: UploadWriterParts;
+  readonly #writer: ChunkWriter;
+  #held: HeldUpload;
+  #savedAt: number;
+  /** Where the unfinished chunk began when the session's chunks were last saved. */
+  #storedCut: number;
+  #tail: { readonly cut: number; readonly staged: StagedTail } | undefined;
+  /** Names of tails that are not needed any more, though the row may still name one. */
+  #obsolete: string[] = [];
+  /** The blob of the tail that was saved last. */
+  #tailBlob: BlobHash | undefined;
+  /** Ends the protection of blobs that the row does not name yet. */
+  readonly #release: () => void;
+
+  private constructor(parts: UploadWriterParts, held: HeldUpload, builder: ManifestBuilder) {
+    const { store, budget } = parts;
+    this.#parts = parts;
+    this.#held = held;
+    this.#savedAt = parts.clock.monotonic();
+    this.#storedCut = builder.bytes;
+    const openSpill = async () => new TailSpill(store, await this.#openTail());
+    this.#writer = new ChunkWriter({ store, chunking: held.row.chunking, budget, openSpill, builder });
+    const need = builderNeed(store, builder);
+    this.#release = parts.retention.hold({
+      mark: (marks) => {
+        if (this.#tailBlob !== undefined) marks.add(this.#tailBlob);
+        return need.mark(marks);
+      },
+    });
+  }
+
+  /** Continues where the row says. If the tail is gone or damaged, `offset` is less than in the row. */
+  static async open(parts: UploadWriterParts, held: HeldUpload): Promise<UploadWriter> {
+    const saved = await parts.kv.get(uploadKeys.chunks(held.row.uploadId));
+    const { store } = parts;
+    const builder = saved === undefined ? new ManifestBuilder(store) : ManifestBuilder.restore(store, saved.value);
+    const writer = new UploadWriter(parts, held, builder);
+    try {
+      await writer.#takeTail();
+    } catch (error) {
+      await writer.close();
+      throw error;
+    }
+    return writer;
+  }
+
+  get held(): HeldUpload {
+    return this.#held;
+  }
+
+  /** Bytes so far, including those that are not durable yet. */
+  get offset(): number {
+    return this.#writer.builder.bytes + this.#writer.openBytes;
+  }
+
+  /** Whether a crash would cost more than to save what has come. */
+  get isSaveDue(): boolean {
+    const { uploadSaveBytes, uploadSaveMilliseconds } = limits;
+    return (
+      this.offset - this.#held.row.offset >= uploadSaveBytes &&
+      this.#parts.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
+    );
+  }
+
+  /** `invalid_argument` when there would be more bytes than the session is for. */
+  async take(bytes: Uint8Array): Promise<void> {
+    const { uploadId, size } = this.#held.row;
+    if (this.offset + bytes.length > size) {
+      const subject = { kind: 'upload', id: uploadId } as const;
+      throw new CairnError('invalid_argument', `the upload has ${size} bytes, and more came`, { subject });
+    }
+    await this.#writer.take(bytes);
+  }
+
+  /** Makes all bytes durable, and updates the row. Throws `conflict` if another process has changed the row meanwhile. */
+  async save(): Promise<void> {
+    const { kv, clock, staging } = this.#parts;
+    await this.#writer.settle();
+    const tail = await this.#saveTail();
+    const { builder } = this.#writer;
+    const { uploadId } = this.#held.row;
+    const expiresAt = clock.now() + limits.uploadLifeMilliseconds;
+    const row: UploadRow = { ...this.#held.row, offset: this.offset, tail, expiresAt };
+    const puts: Operation[] = [{ kind: 'put', key: uploadKeys.session(uploadId), value: encodeUploadRow(row) }];
+    if (builder.bytes !== this.#storedCut) {
+      puts.push({ kind: 'put', key: uploadKeys.chunks(uploadId), value: builder.save() });
+    }
+    const { succeeded, revision } = await kv.txn({ compares: [uploadUnchanged(this.#held)], success: puts });
+    if (!succeeded) throw changedByAnother(uploadId);
+    this.#held = { row, revision };
+    this.#savedAt = clock.monotonic();
+    this.#storedCut = builder.bytes;
+    for (const name of this.#obsolete.splice(0)) await staging.remove(name);
+  }
+
+  /** Ends the last chunk and the manifest. Both are durable when this resolves. The row stays as it is. */
+  finish(): Promise<Manifest> {
+    return this.#writer.finish();
+  }
+
+  async close(): Promise<void> {
+    await this.#writer.discard();
+    this.#release();
+    await this.#tail?.staged.close();
+  }
+
+  async #takeTail(): Promise<void> {
+    const { tail } = this.#held.row;
+    if (tail === undefined) return;
+    const { staging, store } = this.#parts;
+    let staged = await StagedTail.open(staging, tail);
+    if (staged === undefined || !(await staged.isIntact())) {
+      await staged?.close();
+      staged = await StagedTail.fetch(staging, tail, store);
+    }
+    if (staged === undefined) {
+      this.#obsolete.push(tail.name);
+      return;
+    }
+    this.#tail = { cut: this.#storedCut, staged };
+    for await (const piece of staged.pieces()) await this.#writer.take(piece);
+  }
+
+  /** The tail of the unfinished chunk. A tail of an earlier chunk is dropped first. */
+  async #openTail(): Promise<StagedTail> {
+    const cut = this.#writer.builder.bytes;
+    if (this.#tail?.cut !== cut) {
+      await this.#dropTail();
+      const name = `${this.#held.row.uploadId}.${cut}`;
+      this.#tail = { cut, staged: await StagedTail.create(this.#parts.staging, name) };
+    }
+    return this.#tail!.staged;
+  }
+
+  async #dropTail(): Promise<void> {
+    const tail = this.#tail;
+    this.#tail = undefined;
+    await tail?.staged.close();
+    if (tail !== undefined) this.#obsolete.push(tail.staged.name);
+  }
+
+  async #saveTail(): Promise<TailRow | undefined> {
+    const size = this.#writer.openBytes;
+    if (size === 0) {
+      await this.#dropTail();
+      return undefined;
+    }
+    const staged = await this.#openTail();
+    for (const bytes of this.#writer.openBytesFrom(staged.size)) await staged.append(bytes);
+    const sha256 = Buffer.from(this.#writer.openSha256()).toString('hex');
+    const row = { ...(await staged.sync()), sha256 };
+    if (!this.#parts.isShared()) return row;
+    const { digest } = await this.#parts.store.write(staged.pieces(), { part: true });
+    this.#tailBlob = digest.hash;
+    return { ...row, blob: formatHash(digest.hash) };
+  }
+}
+
+export function changedByAnother(uploadId: string): CairnError {
+  const subject = { kind: 'upload', id: uploadId } as const;
+  return new CairnError('conflict', 'another request goes on with this upload', { subject });
+}

@@ -1,0 +1,20 @@
+// Stores a file that is in memory, and too short to be cut: one chunk, or none, and its manifest.
+
+import { hash } from 'node:crypto';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Chunk } from '../../format/chunk/chunk.js';
+import { digestChunk } from '../../format/chunk/chunk.js';
+import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
+
+/** Resolves when all of it is durable. */
+export async function storeWhole(
+  store: Pick<BlobStore, 'write'>,
+  builder: ManifestBuilder,
+  bytes: Uint8Array,
+): Promise<Manifest> {
+  if (bytes.length === 0) return builder.finish();
+  const chunk: Chunk = { digest: digestChunk(bytes), sha256: hash('sha256', bytes, 'buffer') };
+  await builder.add(chunk);
+  const [manifest] = await Promise.all([builder.finish(), store.write(bytes, { expect: chunk.digest, part: true })]);
+  return manifest;
+}

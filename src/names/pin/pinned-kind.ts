@@ -1,0 +1,36 @@
+// What a blob is to a pin: the root of a tree, the manifest of a file, or nothing but its bytes. The decoders take only what their
+// encoders write, so other content is hardly ever mistaken for a node.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { decodeManifestNode } from '../../format/chunk/manifest-node.js';
+import { decodeNode } from '../../format/tree/tree-node.js';
+
+export type PinnedKind = 'blob' | 'tree' | 'file';
+
+/** Throws `not_found` if there is no such blob. */
+export async function pinnedKind(store: Pick<BlobStore, 'open'>, hash: BlobHash): Promise<PinnedKind> {
+  const handle = await store.open(hash);
+  if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
+  try {
+    const { size } = handle.digest;
+    if (size > Math.max(limits.treeNodeBytesMax, limits.manifestNodeBytesMax)) return 'blob';
+    const bytes = await handle.read({ start: 0, end: size });
+    if (isDecoded(() => decodeNode(bytes))) return 'tree';
+    return isDecoded(() => decodeManifestNode(bytes)) ? 'file' : 'blob';
+  } finally {
+    await handle.close();
+  }
+}
+
+function isDecoded(decode: () => unknown): boolean {
+  try {
+    decode();
+    return true;
+  } catch (error) {
+    if (['invalid_argument', 'corrupt'].includes(errorCode(error))) return false;
+    throw error;
+  }
+}

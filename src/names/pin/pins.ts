@@ -1,0 +1,89 @@
+// Pins: names that keep blobs, trees and files from being deleted, for as long as somebody wants it.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { nextKey, prefixRange } from '../../meta/keys.js';
+import type { KeyValue, KvStore } from '../../meta/kv.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import { checkName } from '../tree/tree-reference.js';
+import { pinNeed } from './pin-roots.js';
+import { decodePin, encodePin, type Pin, pinKeys } from './pin-rows.js';
+
+export interface PinsParts {
+  readonly store: BlobStore;
+  readonly retention: Retention;
+  readonly kv: KvStore;
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+export interface ListPinsOptions {
+  /** Only pins of this name. */
+  readonly name?: string | undefined;
+  /** Only pins that come after this one. */
+  readonly after?: Pick<Pin, 'name' | 'blob'> | undefined;
+  readonly limit: number;
+}
+
+export class Pins {
+  constructor(private readonly parts: PinsParts) {}
+
+  /**
+   * Adds a pin, durably. One that exists stays as it is. `look` must fail unless all that the pin will need is present.
+   */
+  async add(added: Omit<Pin, 'addedAt'>, look: () => Promise<void>): Promise<Pin> {
+    checkName('pin', added.name);
+    const { kv, clock, retention } = this.parts;
+    const key = pinKeys.pin(added.name, added.blob);
+    return retention.storing(look, async (writer) => {
+      const found = await kv.get(key);
+      if (found !== undefined) return decodePin(found.value);
+      const pin = { ...added, addedAt: clock.now() };
+      await writer.txn({ success: [{ kind: 'put', key, value: encodePin(pin) }] });
+      return pin;
+    });
+  }
+
+  /** In order of the names' bytes, and of digests. */
+  async list({ name, after, limit }: ListPinsOptions): Promise<Pin[]> {
+    const from = after && pinKeys.pin(after.name, after.blob);
+    const { items } = await this.parts.kv.range(this.#rangeOf(name), { after: from, limit });
+    return items.map(({ value }) => decodePin(value));
+  }
+
+  count(name: string | undefined): Promise<number> {
+    return this.parts.kv.count(this.#rangeOf(name));
+  }
+
+  /** Removes a pin, or all pins of the name. Throws `not_found` if there is none. */
+  async remove(name: string, blob?: BlobHash): Promise<void> {
+    checkName('pin', name);
+    const { kv } = this.parts;
+    if (blob !== undefined) {
+      const item = await kv.get(pinKeys.pin(name, blob));
+      if (item === undefined) {
+        throw new CairnError('not_found', `${formatHash(blob)} is not pinned as ${JSON.stringify(name)}`);
+      }
+      return this.#remove([item]);
+    }
+    let page = await kv.range(this.#rangeOf(name));
+    if (page.items.length === 0) throw noPin(name);
+    for (; page.items.length > 0; page = await kv.range(this.#rangeOf(name))) await this.#remove(page.items);
+  }
+
+  async #remove(items: readonly KeyValue[]): Promise<void> {
+    const { kv, retention, store } = this.parts;
+    const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
+    await kv.txn({ success: [{ kind: 'delete', range }] });
+    for (const { value } of items) retention.letGo(pinNeed(store, decodePin(value)));
+  }
+
+  #rangeOf(name: string | undefined) {
+    return prefixRange(name === undefined ? pinKeys.all() : pinKeys.named(name));
+  }
+}
+
+export function noPin(name: string): CairnError {
+  return new CairnError('not_found', `there is no pin named ${JSON.stringify(name)}`);
+}

@@ -1,0 +1,58 @@
+// Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias, as 0.2.0 stored it, so that a
+// node of that release serves it and does not collect it.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, hashHex } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { NoteStore } from '../../base/key-record-store.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
+import { findAliased } from './sha256-store.js';
+import { encodeAlias } from './target.js';
+
+export interface LfsObjectsParts {
+  readonly store: Pick<BlobStore, 'stat'>;
+  readonly notes: NoteStore;
+  readonly kv: Pick<KvStore, 'get' | 'txn'>;
+  readonly retention: Pick<Retention, 'storing'>;
+}
+
+export class LfsObjects {
+  constructor(private readonly parts: LfsObjectsParts) {}
+
+  /** Whether the object is recorded for this repository. Its blob may be damaged, or deleted by force. */
+  async has(repository: string, oid: BlobHash): Promise<boolean> {
+    return (await this.parts.kv.get(lfsKeys.object(repository, oid))) !== undefined;
+  }
+
+  /** Records the blob that is stored under this SHA-256, durably. `conflict` if that blob is gone. */
+  async add(repository: string, oid: BlobHash): Promise<void> {
+    const { store, notes, retention } = this.parts;
+    const gone = () => new CairnError('conflict', `the object ${hashHex(oid)} was deleted meanwhile: push it again`);
+    const [blob] = await findAliased(notes, [oid]);
+    if (blob === undefined) throw gone();
+    const look = async () => {
+      const [stat] = await store.stat([blob.hash], { kept: true });
+      if (stat === undefined) throw gone();
+    };
+    const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
+    await retention.storing(look, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
+  }
+
+  /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */
+  async repairAlias(repository: string, oid: BlobHash): Promise<boolean> {
+    const { kv, notes } = this.parts;
+    if ((await findAliased(notes, [oid]))[0] !== undefined) return false;
+    const row = await kv.get(lfsKeys.object(repository, oid));
+    if (row !== undefined) await notes.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
+    return row !== undefined;
+  }
+
+  /** Returns whether the object was recorded. Its blob stays as a standalone blob, which can be deleted or evicted. */
+  async remove(repository: string, oid: BlobHash): Promise<boolean> {
+    const range = { start: lfsKeys.object(repository, oid) };
+    const [result] = (await this.parts.kv.txn({ success: [{ kind: 'delete', range }] })).results;
+    return result?.kind === 'delete' && result.deleted > 0;
+  }
+}

@@ -1,0 +1,165 @@
+// Finds which blobs the references among these notes need, for somebody who wants to delete them. The first question reads all
+// references, and notes in memory for each blob how the key of one of them begins; later questions read what was written since. A
+// reference that leads elsewhere by now may not have been the only one of its blob: then all are read again.
+// A reference keeps its blob from being collected, and from being deleted without force. A cache evicts the blob all the same.
+
+import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
+import type { ListedNote, ListedNotes } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { HashNumbers } from '../../store/gc/hash-set.js';
+import type { NeededBlobs } from '../../store/gc/reachability.js';
+import type { Root } from '../../store/gc/root.js';
+import { decodeReference, isReference, type LeadingReference, type ReferenceName } from './reference.js';
+
+type Needed = Pick<NeededBlobs, 'find' | 'findUnneeded'>;
+
+/** A blob with one of the references that need it. */
+export interface ReferencedBlob extends ReferenceName {
+  readonly blob: BlobHash;
+}
+
+export class ReferencedBlobs {
+  readonly #notes: ListedNotes;
+  #marked: HashNumbers | undefined;
+  /** Keys of references that were written since, by `hashKey`. */
+  readonly #unread = new Map<string, BlobHash>();
+  /** The question that was asked last. One waits for the other. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(notes: ListedNotes) {
+    this.#notes = notes;
+    notes.onWritten = (note) => this.#noteWritten(note);
+  }
+
+  #noteWritten({ hash, size }: Digest): void {
+    if (this.#marked === undefined || !isReference(size)) return;
+    this.#unread.set(hashKey(hash), hash);
+    // Where nobody asks for long, the next question begins anew.
+    if (this.#unread.size > limits.referencesRememberedCountMax) this.#forget();
+  }
+
+  #forget(): void {
+    this.#marked = undefined;
+    this.#unread.clear();
+  }
+
+  async find(blobs: readonly BlobHash[]): Promise<ReferencedBlob[]> {
+    if (blobs.length === 0 || this.#notes.count === 0) return [];
+    const found = this.#last.then(() => this.#find(blobs));
+    this.#last = found.catch(() => {});
+    return found;
+  }
+
+  async #find(blobs: readonly BlobHash[]): Promise<ReferencedBlob[]> {
+    const found: ReferencedBlob[] = [];
+    for (let wanted = blobs; ; this.#forget()) {
+      const marked = await this.#bringUpToDate();
+      const stale: BlobHash[] = [];
+      for (const blob of wanted) {
+        const mark = marked.get(blob);
+        if (mark === undefined) continue;
+        const reference = await this.#findMarked(blob, mark);
+        if (reference === undefined) stale.push(blob);
+        else found.push(reference);
+      }
+      if (stale.length === 0) return found;
+      wanted = stale;
+    }
+  }
+
+  /** Undefined if none of the references whose keys begin so leads to the blob. */
+  async #findMarked(blob: BlobHash, mark: number): Promise<ReferencedBlob | undefined> {
+    for await (const { key: noteKey, bytes } of this.#list(lastBefore(mark), 1)) {
+      if (markOf(noteKey) !== mark) return undefined;
+      const reference = leadingIn(bytes);
+      if (reference === undefined || !hashesEqual(reference.blob.hash, blob)) continue;
+      const { namespace, key } = reference;
+      return { blob, namespace, key };
+    }
+    return undefined;
+  }
+
+  async #bringUpToDate(): Promise<HashNumbers> {
+    for (;;) {
+      const marked = this.#marked ?? (await this.#markAll());
+      const keys = [...this.#unread.values()];
+      this.#unread.clear();
+      const notes = await this.#notes.read(keys).catch((error: unknown) => {
+        this.#forget();
+        throw error;
+      });
+      for (const [i, key] of keys.entries()) addMark(marked, { key, bytes: notes[i] });
+      if (this.#marked === marked) return marked;
+    }
+  }
+
+  async #markAll(): Promise<HashNumbers> {
+    const marked = new HashNumbers();
+    // What is written from now on is told.
+    this.#marked = marked;
+    try {
+      for await (const note of this.#list(undefined, limits.notesListedCountMax)) addMark(marked, note);
+    } catch (error) {
+      this.#forget();
+      throw error;
+    }
+    return marked;
+  }
+
+  /** From behind `after`, so many at once. */
+  async *#list(after: BlobHash | undefined, limit: number): AsyncGenerator<ListedNote> {
+    for (let from = after; ; ) {
+      const notes = await this.#notes.list(from, limit);
+      yield* notes;
+      if (notes.length < limit) return;
+      from = notes.at(-1)!.key;
+    }
+  }
+}
+
+function leadingIn(bytes: Uint8Array | undefined): LeadingReference | undefined {
+  const reference = bytes && decodeReference(bytes);
+  return reference?.blob && { ...reference, blob: reference.blob };
+}
+
+function addMark(marked: HashNumbers, { key, bytes }: ListedNote): void {
+  const reference = leadingIn(bytes);
+  if (reference !== undefined) marked.set(reference.blob.hash, markOf(key));
+}
+
+/** The first bytes of a key, as a number. */
+function markOf(key: BlobHash): number {
+  return new DataView(key.buffer, key.byteOffset).getUint32(0);
+}
+
+/** The last key that sorts before all that begin so. */
+function lastBefore(mark: number): BlobHash | undefined {
+  if (mark === 0) return undefined;
+  const key = new Uint8Array(hashLength).fill(0xff);
+  new DataView(key.buffer).setUint32(0, mark - 1);
+  return toHash(key);
+}
+
+/** The same answers about what is needed, with references among the roots. */
+export function withReferences(needed: Needed, referenced: Pick<ReferencedBlobs, 'find'>): Needed {
+  return {
+    async find(blobs) {
+      const found = await referenced.find(blobs);
+      return new Map([
+        ...found.map((reference) => [hashKey(reference.blob), rootOf(reference)] as const),
+        ...(await needed.find(blobs)),
+      ]);
+    },
+    findUnneeded: (blobs, rest) => needed.findUnneeded(blobs, rest),
+  };
+}
+
+function rootOf({ blob, namespace, key }: ReferencedBlob): Root {
+  return {
+    async mark(marks) {
+      marks.add(blob);
+      return true;
+    },
+    describe: async () => `the reference ${JSON.stringify(key)} in ${JSON.stringify(namespace)}`,
+  };
+}

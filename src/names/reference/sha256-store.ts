@@ -1,0 +1,192 @@
+// Blobs under their SHA-256, as most build tools name them. What comes in is hashed both ways in one pass and stored once; a note
+// under the SHA-256 says which blob it is. That stays true for ever, so such a note is never wrong: at worst its blob is gone.
+
+import { createHash } from 'node:crypto';
+import { Interruptible, interruptible } from '../../base/async/interruptible.js';
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  Durability,
+  NamedBlob,
+  NamedBlobs,
+  StatOptions,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import {
+  type BlobHash,
+  type Digest,
+  emptyDigest,
+  hashesEqual,
+  parseHash,
+  toDigest,
+  toHash,
+} from '../../base/digest.js';
+import { assert, CairnError } from '../../base/errors.js';
+import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
+import type { Note, NoteStore } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import { decodeTarget, encodeAlias } from './target.js';
+
+export interface Sha256StoreParts {
+  readonly store: NamedBlobs;
+  readonly notes: NoteStore;
+  /** The store's. */
+  readonly durability: Durability;
+}
+
+const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
+
+export class Sha256Store implements NamedBlobs {
+  constructor(private readonly parts: Sha256StoreParts) {}
+
+  async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+    const blobs = await findAliased(this.parts.notes, hashes);
+    const known = blobs.filter((blob) => blob !== undefined);
+    const stats = await this.parts.store.stat(
+      known.map(({ hash }) => hash),
+      options,
+    );
+    let next = 0;
+    return blobs.map((blob) => blob && stats[next++]);
+  }
+
+  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    const [blob] = await findAliased(this.parts.notes, [hash]);
+    const handle = blob && (await this.parts.store.open(blob.hash));
+    return (
+      handle && {
+        digest: toDigest(hash, handle.digest.size),
+        localPath: handle.localPath,
+        read: (range, scratch) => handle.read(range, scratch),
+        close: () => handle.close(),
+      }
+    );
+  }
+
+  /** `expect` must be given: nobody could find a blob that has no name here. */
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    const { expect, signal } = options;
+    assert(expect !== undefined, 'a blob is written under its SHA-256');
+    if (!(source instanceof Uint8Array) && (expect.size ?? Number.POSITIVE_INFINITY) > limits.packedBlobBytesMax) {
+      return this.#writeStream(source, expect, options);
+    }
+    const bytes = source instanceof Uint8Array ? source : await gather(interruptible(source, signal), expect.size!);
+    const digest = toDigest(expect.hash, expect.size ?? bytes.length);
+    const [answer] = await this.writeMany([{ digest, bytes }], options);
+    if (answer instanceof CairnError) throw answer;
+    return answer!;
+  }
+
+  async #writeStream(
+    source: AsyncIterable<Uint8Array>,
+    expect: ExpectedBlob,
+    options: WriteOptions,
+  ): Promise<WriteResult> {
+    const { store, notes, durability } = this.parts;
+    const pieces = new Interruptible(source);
+    const waiting = new AbortController();
+    let overtakenBy: WriteResult | undefined;
+    const lookForOther = async () => {
+      await notes.written(expect.hash, waiting.signal);
+      const [stored] = waiting.signal.aborted ? [] : await this.stat([expect.hash], { kept: true });
+      if (stored === undefined || waiting.signal.aborted) return;
+      overtakenBy = { digest: toDigest(expect.hash, stored.size), existed: true, durability };
+      pieces.interrupt(new CairnError('already_exists', 'another upload was faster'));
+    };
+    // If that fails, this upload goes on to its end.
+    lookForOther().catch(() => {});
+    try {
+      const { digest, ...result } = await store.write(checked(pieces, expect), {
+        ...options,
+        expect: undefined,
+        size: expect.size,
+      });
+      waiting.abort();
+      // Also if it is there already: whoever sends the same bytes waits for it.
+      // An alias of 0.2.0 stays as it is, since it keeps the blob from being evicted.
+      const [known] = await notes.read([expect.hash]);
+      await notes.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
+      return { ...result, digest: toDigest(expect.hash, digest.size) };
+    } catch (error) {
+      if (overtakenBy === undefined) throw error;
+      checkExpected(expect, overtakenBy.digest, 'sha256');
+      return overtakenBy;
+    } finally {
+      waiting.abort();
+    }
+  }
+
+  async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    const { store, notes } = this.parts;
+    const refused = blobs.map(({ digest, bytes }) => refusalOf(digest, sha256Digest(bytes)));
+    const good = blobs.filter((_, index) => refused[index] === undefined);
+    const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));
+    const names = good
+      .map(({ digest }, index): Note => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
+      .filter(({ key }) => !hashesEqual(key, emptyHash));
+    // Together, so that they wait for the disk once.
+    const [answers] = await Promise.all([store.writeMany(named, options), notes.keep(names)]);
+    // While a blob was not there yet, its note may have been taken for a stale one.
+    await notes.keep(names);
+    let next = 0;
+    return refused.map((refusal, index) => {
+      if (refusal !== undefined) return refusal;
+      const answer = answers[next++]!;
+      return answer instanceof CairnError ? answer : { ...answer, digest: blobs[index]!.digest };
+    });
+  }
+}
+
+/** The blobs that these SHA-256 hashes name. They may be gone. */
+export async function findAliased(notes: NoteStore, hashes: readonly BlobHash[]): Promise<(Digest | undefined)[]> {
+  return (await notes.read(hashes)).map((note, index) => {
+    if (note !== undefined) return decodeTarget(note);
+    return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
+  });
+}
+
+/** The name of these bytes here. */
+export function sha256Digest(bytes: Uint8Array): Digest {
+  return toDigest(toHash(createHash('sha256').update(bytes).digest()), bytes.length);
+}
+
+function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
+  try {
+    checkExpected(expected, actual, 'sha256');
+    return undefined;
+  } catch (error) {
+    return error as CairnError;
+  }
+}
+
+/** Copies the pieces of a small blob into one. More than were announced are refused at once. */
+async function gather(source: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
+  const bytes = new Uint8Array(size);
+  let length = 0;
+  for await (const piece of source) {
+    if (length + piece.length > size) throw new CairnError('digest_mismatch', `expected ${size} bytes, got more`);
+    bytes.set(piece, length);
+    length += piece.length;
+  }
+  return bytes.subarray(0, length);
+}
+
+/** Passes the pieces on, and fails at their end unless they were what is expected. */
+async function* checked(pieces: Interruptible, expect: ExpectedBlob): AsyncGenerator<Uint8Array> {
+  const sha256 = createHash('sha256');
+  let size = 0;
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
+      sha256.update(piece);
+      size += piece.length;
+      yield piece;
+    }
+  } finally {
+    pieces.abandon();
+  }
+  checkExpected(expect, toDigest(toHash(sha256.digest()), size), 'sha256');
+}

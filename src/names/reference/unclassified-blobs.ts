@@ -1,0 +1,84 @@
+// Finds the blobs that 0.2.0 stored under their SHA-256. That release did not record whether such a blob is a git-lfs object or an
+// entry of a build cache, so a cache does not evict them until the operator has allowed it.
+//
+// Such aliases can still appear, from a restore or from a node that is not upgraded yet. Their blobs come with a lease, so it is enough
+// to read all aliases again once for each lease period.
+
+import type { Clock } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
+import type { ListedNote } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { textKey } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import { HashSet } from '../../store/gc/hash-set.js';
+import { decodeTarget, isUnclassifiedAlias } from './target.js';
+
+const evictableKey = textKey('retain/evict-unclassified');
+
+export interface UnclassifiedBlobsParts {
+  readonly kv: Pick<KvStore, 'get' | 'txn'>;
+  readonly clock: Pick<Clock, 'monotonic'>;
+  readonly leaseSeconds: number;
+  /** All notes of the cluster, in order of keys; an empty page is the end. */
+  listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
+}
+
+export class UnclassifiedBlobs {
+  readonly #parts: UnclassifiedBlobsParts;
+  #found: Promise<HashSet> | undefined;
+  #validUntil = 0;
+  #bytes = 0;
+
+  constructor(parts: UnclassifiedBlobsParts) {
+    this.#parts = parts;
+  }
+
+  /** The size of those that the last `find` returned. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The blobs that must not be evicted; none after `allowEviction`. */
+  async find(): Promise<Pick<HashSet, 'has'>> {
+    const { kv, clock } = this.#parts;
+    if ((await kv.get(evictableKey)) !== undefined) {
+      this.#found = undefined;
+      this.#bytes = 0;
+      return { has: () => false };
+    }
+    if (this.#found === undefined || clock.monotonic() >= this.#validUntil) {
+      this.#validUntil = Number.POSITIVE_INFINITY;
+      this.#found = this.#scan().catch((error: unknown) => {
+        this.#found = undefined;
+        throw error;
+      });
+    }
+    return this.#found;
+  }
+
+  /** Durable, and for all nodes of the cluster. */
+  async allowEviction(): Promise<void> {
+    await this.#parts.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
+    this.#bytes = 0;
+  }
+
+  async #scan(): Promise<HashSet> {
+    const { clock, listNotes, leaseSeconds } = this.#parts;
+    const startedAt = clock.monotonic();
+    const found = new HashSet();
+    let total = 0;
+    const pageAfter = (after?: BlobHash) => listNotes(after, limits.notesListedCountMax);
+    for (let page = await pageAfter(); page.length > 0; page = await pageAfter(page.at(-1)!.key)) {
+      for (const { bytes } of page) {
+        if (bytes === undefined || !isUnclassifiedAlias(bytes)) continue;
+        const { hash, size } = decodeTarget(bytes);
+        found.add(hash);
+        total += size;
+      }
+    }
+    const pause = limits.aliasScanPauseFactorMin * (clock.monotonic() - startedAt);
+    this.#validUntil = startedAt + Math.max(1000 * leaseSeconds, pause);
+    this.#bytes = total;
+    return found;
+  }
+}

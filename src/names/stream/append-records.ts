@@ -1,0 +1,152 @@
+// Adds records to the end of a stream, in two steps. First they are stored, durable and on as many nodes as any blob. Then one transaction
+// makes them a part of the stream. It holds only if the tail is as it was: so a stream has one order, whichever nodes write to it.
+
+import { concatBytes } from '../../base/bytes.js';
+import type { Clock } from '../../base/clock.js';
+import { errorCode } from '../../base/errors.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import { nextKey } from '../../meta/keys.js';
+import type { Operation } from '../../meta/kv.js';
+import { NewParts, type NewPartsParts } from '../../store/gc/new-blobs.js';
+import type { Need } from '../../store/gc/root.js';
+import { addedRate } from './bit-rate.js';
+import { type Joined, joinRuns } from './piece-runs.js';
+import { PieceSource, type StreamPieces } from './stream-pieces.js';
+import { markOf, type RecordMark, type StreamRecord, totalLength } from './stream-record.js';
+import { encodePiece, encodeTail, type StreamPiece, type StreamTail, streamKeys } from './stream-rows.js';
+import { type KnownTail, tailUnchanged } from './stream-tails.js';
+
+export interface AppendParts extends NewPartsParts {
+  readonly clock: Clock;
+  readonly pieces: StreamPieces;
+  readonly nodeId: string;
+}
+
+/** Records that are durable, and no part of the stream yet. */
+export interface StoredRecords {
+  /** The tail as it is with them. */
+  readonly tail: StreamTail;
+  /**
+   * Makes them a part of the stream, if the tail before them was written at this revision. Undefined if another writer has changed it
+   * since, and nothing was added.
+   */
+  commit(revision: number): Promise<KnownTail | undefined>;
+  /** To be called when they are a part of the stream, or never will be. */
+  release(): void;
+}
+
+/** The tail as it is then; undefined if another writer has changed it, and nothing was added. */
+export async function appendRecords(
+  parts: AppendParts,
+  { tail, revision }: KnownTail,
+  records: readonly StreamRecord[],
+): Promise<KnownTail | undefined> {
+  const stored = await storeRecords(parts, tail, records);
+  try {
+    return await stored.commit(revision);
+  } finally {
+    stored.release();
+  }
+}
+
+/** Stores what will follow this tail, perhaps before that is written: `written` resolves when it is. */
+export async function storeRecords(
+  parts: AppendParts,
+  tail: StreamTail,
+  records: readonly StreamRecord[],
+  written?: Promise<unknown>,
+): Promise<StoredRecords> {
+  const { clock, pieces, nodeId, retention } = parts;
+  const added = records.map(markOf);
+  const end = tail.end + totalLength(added);
+  const bytes = concatBytes(records.map((record) => record.bytes));
+  const joined = joinRuns(tail.runs, tail.end, end, added.length);
+  if (joined.start < tail.end) await written;
+  const { start, runs, earlier } = await joinedWith(parts, tail, joined);
+  const whole = concatBytes([...earlier.bytes, bytes]);
+  const expect = digestBlob(whole);
+  const piece = { start, end, marks: [...earlier.marks, ...added], blob: expect.hash, blobStart: start };
+  const changedAt = Math.max(clock.now(), tail.changedAt);
+  const metadata = placeOfLatestMetadata(added, tail.end) ?? tail.metadata;
+  const bitRate = addedRate(tail, changedAt, bytes.length);
+  const next: StreamTail = { ...tail, end, runs, nodeId, changedAt, bitRate, ...(metadata && { metadata }) };
+
+  const success: Operation[] = [
+    { kind: 'put', key: streamKeys.tail(tail.id), value: encodeTail(next) },
+    { kind: 'put', key: streamKeys.piece(tail.id, end), value: encodePiece(piece) },
+  ];
+  if (start < tail.end) {
+    const range = { start: streamKeys.piece(tail.id, start + 1), end: nextKey(streamKeys.piece(tail.id, tail.end)) };
+    success.push({ kind: 'delete', range });
+  }
+  const stored = new NewParts(parts);
+  try {
+    await stored.write(whole, { expect });
+  } catch (error) {
+    stored.release();
+    throw error;
+  }
+  return {
+    tail: next,
+    async commit(before) {
+      const compares = [tailUnchanged({ tail, revision: before })];
+      const { succeeded, revision } = await retention.storing(
+        () => stored.refuseDeleted(),
+        (writer) => writer.txn({ compares, success }),
+      );
+      if (!succeeded) return undefined;
+      pieces.remember(tail.id, { ...piece, start: tail.end, marks: added }, bytes);
+      if (earlier.replaced.length > 0) retention.letGo(piecesNeed(earlier.replaced));
+      return { tail: next, revision };
+    },
+    release: stored.release,
+  };
+}
+
+interface Earlier {
+  readonly bytes: readonly Uint8Array[];
+  readonly marks: readonly RecordMark[];
+  readonly replaced: readonly StreamPiece[];
+}
+
+/** The pieces that are stored once more, with what is added now. */
+async function joinedWith(
+  { pieces, store }: AppendParts,
+  { id, end }: StreamTail,
+  { start, runs }: Joined,
+): Promise<Joined & { readonly earlier: Earlier }> {
+  const replaced: StreamPiece[] = [];
+  const bytes: Uint8Array[] = [];
+  const source = new PieceSource(pieces, store, id);
+  try {
+    if (start < end) replaced.push(...(await pieces.between(id, start, end)));
+    for (const piece of replaced) bytes.push(await source.read(piece, piece.start, piece.end));
+    return { start, runs, earlier: { bytes, marks: replaced.flatMap(({ marks }) => marks), replaced } };
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    // What cannot be read stays where it is, and the stream goes on.
+    return { start: end, runs: [], earlier: { bytes: [], marks: [], replaced: [] } };
+  } finally {
+    await source.close();
+  }
+}
+
+function placeOfLatestMetadata(marks: readonly RecordMark[], start: number): StreamTail['metadata'] {
+  let found: StreamTail['metadata'];
+  let at = start;
+  for (const { length, isMetadata } of marks) {
+    if (isMetadata) found = { start: at, end: at + length };
+    at += length;
+  }
+  return found;
+}
+
+/** What pieces need by themselves. */
+export function piecesNeed(pieces: readonly StreamPiece[]): Need {
+  return {
+    async mark(marks) {
+      for (const { blob, start, end } of pieces) marks.add(blob, end - start);
+      return true;
+    },
+  };
+}

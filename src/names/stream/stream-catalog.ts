@@ -1,0 +1,233 @@
+// Which streams there are, and the transactions by which they begin, end, and go.
+
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { type Random, uniqueName } from '../../base/random.js';
+import { untilCommitted } from '../../meta/commit-retry.js';
+import { absent, prefixRange, unchanged } from '../../meta/keys.js';
+import type { KvStore, Operation } from '../../meta/kv.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import { addedRate } from './bit-rate.js';
+import {
+  decodeStream,
+  decodeTail,
+  encodeStream,
+  encodeTail,
+  type StreamRow,
+  type StreamTail,
+  streamKeys,
+} from './stream-rows.js';
+import { type KnownTail, tailUnchanged } from './stream-tails.js';
+
+export interface StreamCatalogParts {
+  readonly kv: KvStore;
+  readonly retention: Retention;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly nodeId: string;
+  /** Tells everybody that a stream has begun or ended, in the transaction that has this operation. */
+  announce(change: 'started' | 'stopped', key: string): Operation;
+}
+
+export interface OpenStreamOptions {
+  /** Only this stream will do, and none is begun. */
+  readonly id?: string | undefined;
+  readonly contentType?: string | undefined;
+}
+
+export interface PublishOptions extends OpenStreamOptions {
+  /**
+   * What the publisher calls itself. With an `id` it goes on with a stream of its own: `conflict` if somebody else has written to that
+   * since.
+   */
+  readonly publisher?: string | undefined;
+}
+
+export class StreamCatalog {
+  readonly #parts: StreamCatalogParts;
+
+  constructor(parts: StreamCatalogParts) {
+    this.#parts = parts;
+  }
+
+  /** Undefined when there is none under the key. */
+  async read(key: string): Promise<StreamRow | undefined> {
+    const item = await this.#parts.kv.get(streamKeys.stream(key));
+    return item && decodeStream(item.value);
+  }
+
+  /** Undefined for a stream whose blob has been made, or that is gone. */
+  async readTail(id: string): Promise<KnownTail | undefined> {
+    const item = await this.#parts.kv.get(streamKeys.tail(id));
+    return item && { tail: decodeTail(item.value), revision: item.revision };
+  }
+
+  /**
+   * The tail of the live stream under a key, which is begun if there is none. `already_exists` when the key has a stream that is
+   * over; for a stream that was named `not_found` or `failed_precondition`.
+   */
+  open(key: string, options: OpenStreamOptions): Promise<KnownTail> {
+    return this.#open(key, options, async (known) => known);
+  }
+
+  /** As `open`, but from then on, whoever wrote to the stream before cannot. */
+  takeOver(key: string, options: PublishOptions): Promise<KnownTail> {
+    const { id, publisher } = options;
+    if (publisher !== undefined && Buffer.byteLength(publisher) > limits.publisherNameBytesMax) {
+      const most = limits.publisherNameBytesMax;
+      throw new CairnError('invalid_argument', `the name of a publisher has at most ${most} bytes`);
+    }
+    return this.#open(key, options, (known) => {
+      if (id !== undefined && publisher !== undefined && known.tail.publisher !== publisher) throw takenOver(key);
+      return this.#claim(known, publisher);
+    });
+  }
+
+  /** `claim` is not asked for a stream that begins. */
+  #open(
+    key: string,
+    options: PublishOptions,
+    claim: (known: KnownTail) => Promise<KnownTail | undefined>,
+  ): Promise<KnownTail> {
+    checkStreamKey(key);
+    return untilCommitted(this.#parts, async () => {
+      const row = await this.read(key);
+      if (options.id !== undefined && row?.id !== options.id) throw noStream(key);
+      if (row === undefined) return this.#begin(key, options);
+      if (row.over === undefined) {
+        const known = await this.readTail(row.id);
+        return known && claim(known);
+      }
+      const name = JSON.stringify(key);
+      if (options.id !== undefined) throw new CairnError('failed_precondition', `the stream ${name} is over`);
+      throw new CairnError('already_exists', `there is a stream ${name} that is over: delete it, or take another key`);
+    });
+  }
+
+  /** Undefined if the tail has changed. */
+  async #claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
+    const { kv, clock, nodeId } = this.#parts;
+    const changedAt = Math.max(clock.now(), known.tail.changedAt);
+    const tail = { ...known.tail, nodeId, publisher, changedAt, bitRate: addedRate(known.tail, changedAt, 0) };
+    const success: Operation[] = [{ kind: 'put', key: streamKeys.tail(tail.id), value: encodeTail(tail) }];
+    const { succeeded, revision } = await kv.txn({ compares: [tailUnchanged(known)], success });
+    return succeeded ? { tail, revision } : undefined;
+  }
+
+  /**
+   * Ends the stream, if it is live. `not_found` when there is none. A publisher names the tail that he has left: `conflict` if somebody
+   * else has written to the stream since, or the key has another one.
+   */
+  stop(key: string, left?: KnownTail): Promise<StreamRow> {
+    const { kv, clock, nodeId, announce } = this.#parts;
+    return untilCommitted(this.#parts, async () => {
+      const item = await kv.get(streamKeys.stream(key));
+      if (item === undefined) throw noStream(key);
+      const row = decodeStream(item.value);
+      if (left !== undefined && left.tail.id !== row.id) throw takenOver(key);
+      if (row.over !== undefined) return row;
+      const known = await this.readTail(row.id);
+      if (known === undefined) return undefined;
+      if (left !== undefined && left.revision !== known.revision) throw takenOver(key);
+      const over = { ...row, over: { at: Math.max(clock.now(), row.startedAt), size: known.tail.end } };
+      const tail: StreamTail = { ...known.tail, state: 'over', nodeId };
+      const { succeeded } = await kv.txn({
+        compares: [unchanged(item.key, item), tailUnchanged(known)],
+        success: [
+          { kind: 'put', key: item.key, value: encodeStream(over) },
+          { kind: 'put', key: streamKeys.tail(row.id), value: encodeTail(tail) },
+          announce('stopped', key),
+        ],
+      });
+      return succeeded ? over : undefined;
+    });
+  }
+
+  /** Its pieces go later. Returns the stream's id. `not_found` when there is none. */
+  async remove(key: string): Promise<string> {
+    const { kv, nodeId, retention, announce } = this.#parts;
+    const { id, blob } = await untilCommitted(this.#parts, async () => {
+      const item = await kv.get(streamKeys.stream(key));
+      if (item === undefined) throw noStream(key);
+      const row = decodeStream(item.value);
+      const tail = await kv.get(streamKeys.tail(row.id));
+      const before = tail === undefined ? emptyTail(row, nodeId) : decodeTail(tail.value);
+      const value = encodeTail({ ...before, state: 'removed', nodeId });
+      const { succeeded } = await kv.txn({
+        compares: [unchanged(item.key, item), unchanged(streamKeys.tail(row.id), tail)],
+        success: [
+          { kind: 'delete', range: { start: item.key } },
+          { kind: 'put', key: streamKeys.tail(row.id), value },
+          ...(row.over === undefined ? [announce('stopped', key)] : []),
+        ],
+      });
+      return succeeded ? row : undefined;
+    });
+    if (blob !== undefined) {
+      retention.letGo({
+        async mark(marks) {
+          marks.add(blob);
+          return true;
+        },
+      });
+    }
+    return id;
+  }
+
+  /** In order of their keys. */
+  async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
+    const last = after === undefined ? undefined : streamKeys.stream(after);
+    const { items } = await this.#parts.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
+    return items.map(({ value }) => decodeStream(value));
+  }
+
+  count(): Promise<number> {
+    return this.#parts.kv.count(prefixRange(streamKeys.streams()));
+  }
+
+  async #begin(key: string, { contentType = '', publisher }: PublishOptions): Promise<KnownTail | undefined> {
+    checkContentType(contentType);
+    const { kv, clock, random, nodeId, announce } = this.#parts;
+    const row = { key, id: uniqueName(random), contentType, startedAt: clock.now() };
+    const tail = { ...emptyTail(row, nodeId), publisher };
+    const { succeeded, revision } = await kv.txn({
+      compares: [absent(streamKeys.stream(key))],
+      success: [
+        { kind: 'put', key: streamKeys.stream(key), value: encodeStream(row) },
+        { kind: 'put', key: streamKeys.tail(row.id), value: encodeTail(tail) },
+        announce('started', key),
+      ],
+    });
+    return succeeded ? { tail, revision } : undefined;
+  }
+}
+
+function emptyTail({ key, id, startedAt }: StreamRow, nodeId: string): StreamTail {
+  return { key, id, state: 'live', end: 0, nodeId, changedAt: startedAt, bitRate: 0, runs: [] };
+}
+
+export function noStream(key: string): CairnError {
+  return new CairnError('not_found', `there is no stream ${JSON.stringify(key)}`);
+}
+
+export function takenOver(key: string): CairnError {
+  return new CairnError('conflict', `the stream ${JSON.stringify(key)} was stopped, or is published by another now`);
+}
+
+function checkStreamKey(key: string): void {
+  const bytes = Buffer.byteLength(key);
+  if (key === '' || /[\p{Cc}\p{Cs}]/u.test(key)) {
+    throw new CairnError('invalid_argument', 'the key of a stream is text without control characters');
+  }
+  if (bytes <= limits.streamKeyBytesMax) return;
+  throw new CairnError(
+    'invalid_argument',
+    `the key of a stream has at most ${limits.streamKeyBytesMax} bytes, not ${bytes}`,
+  );
+}
+
+function checkContentType(contentType: string): void {
+  if (/^[\x20-\x7e]{0,255}$/.test(contentType)) return;
+  throw new CairnError('invalid_argument', 'a content type has at most 255 printable ASCII characters');
+}

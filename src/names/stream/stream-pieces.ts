@@ -1,0 +1,135 @@
+// Finds the pieces of streams and reads their bytes. Readers who wait for the end of a stream all want the same: it is read once for
+// all of them, from the nearest copy.
+
+import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import { concatBytes } from '../../base/bytes.js';
+import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { nextKey, prefixRange } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import { RecentPieces } from './recent-pieces.js';
+import { marksBehind } from './stream-record.js';
+import { decodePiece, type StreamPiece, streamKeys } from './stream-rows.js';
+
+export interface StreamPiecesParts {
+  readonly store: Pick<BlobStore, 'open'>;
+  readonly kv: Pick<KvStore, 'range'>;
+}
+
+export class StreamPieces {
+  readonly #parts: StreamPiecesParts;
+  readonly #recent = new RecentPieces();
+  /** What is being read for all, by stream and offset. */
+  readonly #loading = new Map<string, Promise<StreamPiece>>();
+
+  constructor(parts: StreamPiecesParts) {
+    this.#parts = parts;
+  }
+
+  /** Tells what has just been stored, so that nobody has to read it. */
+  remember(id: string, piece: StreamPiece, bytes: Uint8Array): void {
+    this.#recent.add(id, piece, bytes);
+  }
+
+  /** The piece at an offset of a stream that is known to have `end` bytes, or the part of it that is left from there on. */
+  async find(id: string, offset: number, end: number): Promise<StreamPiece> {
+    const recent = this.#recent.find(id, offset);
+    if (recent !== undefined) return recent;
+    if (end - offset > limits.sharedPieceBytesMax) return this.stored(id, offset, true);
+    const key = `${id}/${offset}`;
+    const loading = this.#loading.get(key);
+    if (loading !== undefined) return loading;
+    const piece = this.#load(id, offset).finally(() => this.#loading.delete(key));
+    this.#loading.set(key, piece);
+    return piece;
+  }
+
+  /** The piece at an offset as the metadata has it; `mayLag`: or had it a moment ago. */
+  async stored(id: string, offset: number, mayLag = false): Promise<StreamPiece> {
+    const { end } = prefixRange(streamKeys.pieces(id));
+    const range = { start: streamKeys.piece(id, offset + 1), end };
+    for (const stale of mayLag ? [true, false] : [false]) {
+      const [item] = (await this.#parts.kv.range(range, { limit: 1, stale })).items;
+      const piece = item && decodePiece(item.key, item.value);
+      if (piece !== undefined && piece.start <= offset) return piece;
+    }
+    throw new CairnError('corrupt', `a stream has no bytes at ${offset}`);
+  }
+
+  /** Those that lie between the ends of two pieces. At most as many as are joined. */
+  async between(id: string, start: number, end: number): Promise<StreamPiece[]> {
+    const range = { start: streamKeys.piece(id, start + 1), end: nextKey(streamKeys.piece(id, end)) };
+    const { items } = await this.#parts.kv.range(range);
+    return items.map(({ key, value }) => decodePiece(key, value));
+  }
+
+  /** The bytes, if they are in memory. They must not be changed. */
+  recentBytes(id: string, start: number, end: number): Uint8Array | undefined {
+    return this.#recent.read(id, start, end);
+  }
+
+  async #load(id: string, offset: number): Promise<StreamPiece> {
+    const source = new PieceSource(this, this.#parts.store, id);
+    try {
+      const stored = await this.stored(id, offset, true);
+      const bytes = await source.read(stored, offset, stored.end);
+      const piece = { ...stored, start: offset, marks: marksBehind(stored.marks, offset - stored.start) };
+      this.#recent.add(id, piece, bytes);
+      return piece;
+    } finally {
+      await source.close();
+    }
+  }
+}
+
+/** Reads the pieces of one stream, and keeps the blob open that it read last. */
+export class PieceSource {
+  #opened: { readonly hash: BlobHash; readonly handle: BlobHandle } | undefined;
+
+  constructor(
+    private readonly pieces: StreamPieces,
+    private readonly store: Pick<BlobStore, 'open'>,
+    private readonly id: string,
+  ) {}
+
+  /** The bytes from `start` to `end`, all of them in the piece. They must not be changed. */
+  async read(piece: StreamPiece, start: number, end: number): Promise<Uint8Array> {
+    const recent = this.pieces.recentBytes(this.id, start, end);
+    if (recent !== undefined) return recent;
+    const { handle, blobStart } = await this.#open(piece, start);
+    const read: Uint8Array[] = [];
+    for (let at = start; at < end; at += limits.readBytesMax) {
+      const range = { start: at - blobStart, end: Math.min(at + limits.readBytesMax, end) - blobStart };
+      read.push(await handle.read(range));
+    }
+    return concatBytes(read);
+  }
+
+  async close(): Promise<void> {
+    const opened = this.#opened;
+    this.#opened = undefined;
+    await opened?.handle.close();
+  }
+
+  async #open(
+    piece: StreamPiece,
+    offset: number,
+  ): Promise<{ readonly handle: BlobHandle; readonly blobStart: number }> {
+    let { blob, blobStart } = piece;
+    for (;;) {
+      if (this.#opened !== undefined && hashesEqual(this.#opened.hash, blob)) break;
+      await this.close();
+      const handle = await this.store.open(blob);
+      if (handle !== undefined) {
+        this.#opened = { hash: blob, handle };
+        break;
+      }
+      // Since the piece was found, it may have become a part of a larger one.
+      const now = await this.pieces.stored(this.id, offset);
+      if (hashesEqual(now.blob, blob)) throw new CairnError('corrupt', `${formatHash(blob)}, of a stream, is missing`);
+      ({ blob, blobStart } = now);
+    }
+    return { handle: this.#opened!.handle, blobStart };
+  }
+}

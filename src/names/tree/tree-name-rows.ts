@@ -1,0 +1,81 @@
+// The rows of named trees in the metadata (docs/FORMATS.md, "Named trees in the metadata"). A name's row
+// changes whenever a version is added or removed; each version has a row of its own, the newest first.
+
+import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
+import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
+import { textKey } from '../../meta/keys.js';
+
+/** A tree that was given a name. */
+export interface NamedTree {
+  readonly name: string;
+  /** Counted from 1. As long as the name exists, no number is used twice. */
+  readonly version: number;
+  readonly tree: BlobHash;
+  /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
+  readonly storedAt: number;
+  /** The machine that the tree came from; empty when the client did not say. */
+  readonly host: string;
+  /** Files, links and empty directories. */
+  readonly itemCount: number;
+  /** Sum of the files' sizes. */
+  readonly fileBytes: number;
+}
+
+export interface TreeNameRow {
+  readonly latest: NamedTree;
+  /** The highest number that a version has had; higher than that of `latest` when later versions were removed. */
+  readonly last: number;
+}
+
+export const treeNameKeys = {
+  names: () => textKey('tree/name/'),
+  name: (name: string) => textKey(`tree/name/${name}`),
+  allVersions: () => textKey('tree/version/'),
+  versions: (name: string) => textKey(`tree/version/${name}/`),
+  version: (name: string, version: number) => textKey(`tree/version/${name}/${descending(version)}`),
+};
+
+/** 16 hex digits that sort higher versions first. */
+function descending(version: number): string {
+  return (Number.MAX_SAFE_INTEGER - version).toString(16).padStart(16, '0');
+}
+
+interface VersionJson {
+  readonly name: string;
+  readonly version: number;
+  readonly tree: string;
+  readonly stored: number;
+  readonly host: string;
+  readonly entries: number;
+  readonly bytes: number;
+}
+
+interface NameJson {
+  readonly latest: VersionJson;
+  readonly last: number;
+}
+
+function versionJson({ name, version, tree, storedAt, host, itemCount, fileBytes }: NamedTree): VersionJson {
+  return { name, version, tree: formatHash(tree), stored: storedAt, host, entries: itemCount, bytes: fileBytes };
+}
+
+function versionOf({ name, version, tree, stored, host, entries, bytes }: VersionJson): NamedTree {
+  return { name, version, tree: parseHash(tree), storedAt: stored, host, itemCount: entries, fileBytes: bytes };
+}
+
+export function encodeVersion(version: NamedTree): Uint8Array {
+  return encodeJsonRow(versionJson(version));
+}
+
+export function decodeVersion(value: Uint8Array): NamedTree {
+  return versionOf(decodeJsonRow(value) as VersionJson);
+}
+
+export function encodeTreeName({ latest, last }: TreeNameRow): Uint8Array {
+  return encodeJsonRow({ latest: versionJson(latest), last } satisfies NameJson);
+}
+
+export function decodeTreeName(value: Uint8Array): TreeNameRow {
+  const { latest, last } = decodeJsonRow(value) as NameJson;
+  return { latest: versionOf(latest), last };
+}

@@ -1,0 +1,283 @@
+// The names of trees, each with its versions. Every change is one transaction, conditional on what
+// was read, and is tried again if another change came first. Parts that only removed versions needed are let go.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, unkept } from '../../base/keep-rule.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import { untilCommitted } from '../../meta/commit-retry.js';
+import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
+import type { KeyRange, KeyValue, KvStore, Operation } from '../../meta/kv.js';
+import type { RootWriter } from '../../store/gc/deletion-epoch.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import {
+  decodeTreeName,
+  decodeVersion,
+  encodeTreeName,
+  encodeVersion,
+  type NamedTree,
+  type TreeNameRow,
+  treeNameKeys,
+} from './tree-name-rows.js';
+import { checkHost, checkTreeName, parseTreeReference } from './tree-reference.js';
+import { treesNeed } from './tree-roots.js';
+
+export interface TreeNamesParts {
+  /** Has the trees. */
+  readonly store: Pick<BlobStore, 'open'>;
+  readonly retention: Retention;
+  readonly kv: KvStore;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt'> {
+  /** The number that the newest version must have, or 0 if there must be no such name. `failed_precondition` otherwise. */
+  readonly expectedVersion?: number | undefined;
+}
+
+export interface ListNamesOptions {
+  /** Only names that come after this one. */
+  readonly after?: string | undefined;
+  readonly limit: number;
+}
+
+export interface ListVersionsOptions {
+  /** Only versions older than this one. */
+  readonly before?: number | undefined;
+  readonly limit: number;
+}
+
+export interface PruneOptions {
+  /** Only versions older than this one. */
+  readonly before?: number | undefined;
+  /** When the next version will be stored, for which room is made: the rule goes by it, too. */
+  readonly next?: number | undefined;
+  /** Removes nothing. */
+  readonly isQuestion?: boolean | undefined;
+}
+
+interface Removal {
+  readonly success: readonly Operation[];
+  /** Of the versions that go. */
+  readonly trees: readonly BlobHash[];
+}
+
+export class TreeNames {
+  constructor(private readonly parts: TreeNamesParts) {}
+
+  /**
+   * Stores the tree as the next version of the name, durably. If the newest version is this tree already, there is no new
+   * one, so that a client may repeat a call whose answer was lost. `look` must fail unless all blobs of the tree are present.
+   */
+  async set(added: NewNamedTree, look: () => Promise<void>): Promise<NamedTree> {
+    checkTreeName(added.name);
+    checkHost(added.host);
+    return this.parts.retention.storing(look, (writer) => this.#set(added, writer));
+  }
+
+  #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
+    const { kv, clock } = this.parts;
+    const { name, tree } = added;
+    return untilCommitted(this.parts, async () => {
+      const found = await kv.get(treeNameKeys.name(name));
+      const row = found && decodeTreeName(found.value);
+      const newest = row?.latest.version ?? 0;
+      if (expectedVersion !== undefined && expectedVersion !== newest)
+        throw otherVersion(name, expectedVersion, newest);
+      if (row !== undefined && hashesEqual(row.latest.tree, tree)) return row.latest;
+      const version = (row?.last ?? 0) + 1;
+      const latest = { ...added, version, storedAt: nextVersionTime(clock.now(), row?.latest.storedAt) };
+      const { succeeded } = await writer.txn({
+        compares: [unchanged(treeNameKeys.name(name), found)],
+        success: [
+          { kind: 'put', key: treeNameKeys.name(name), value: encodeTreeName({ latest, last: version }) },
+          { kind: 'put', key: treeNameKeys.version(name, version), value: encodeVersion(latest) },
+        ],
+      });
+      return succeeded ? latest : undefined;
+    });
+  }
+
+  /** Finds a version by `docs`, `docs@3` or `docs@2026-01-05`. `not_found` without that name or version. */
+  async find(text: string): Promise<NamedTree> {
+    const { name, version, before } = parseTreeReference(text);
+    const { row } = await this.#read(name);
+    if (version !== undefined) {
+      const item = await this.parts.kv.get(treeNameKeys.version(name, version));
+      if (item === undefined) throw noVersion(name, `version ${version}`);
+      return decodeVersion(item.value);
+    }
+    if (before === undefined) return row.latest;
+    // Not the first one that is old enough: a version whose clock was far behind would hide all earlier ones.
+    let found: NamedTree | undefined;
+    for await (const each of this.#versions(name)) {
+      if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
+    }
+    if (found !== undefined) return found;
+    throw noVersion(name, `version as old as ${text.slice(name.length + 1)}`);
+  }
+
+  /** The newest version of each name, in order of the names' bytes. */
+  async list({ after, limit }: ListNamesOptions): Promise<NamedTree[]> {
+    const from = after === undefined ? undefined : treeNameKeys.name(after);
+    const { items } = await this.parts.kv.range(prefixRange(treeNameKeys.names()), { after: from, limit });
+    return items.map(({ value }) => decodeTreeName(value).latest);
+  }
+
+  count(): Promise<number> {
+    return this.parts.kv.count(prefixRange(treeNameKeys.names()));
+  }
+
+  /** The newest first. `not_found` without that name. */
+  async versions(name: string, { before, limit }: ListVersionsOptions): Promise<NamedTree[]> {
+    checkTreeName(name);
+    await this.#read(name);
+    const after = before === undefined ? undefined : treeNameKeys.version(name, before);
+    const { items } = await this.parts.kv.range(prefixRange(treeNameKeys.versions(name)), { after, limit });
+    return items.map(({ value }) => decodeVersion(value));
+  }
+
+  countVersions(name: string): Promise<number> {
+    return this.parts.kv.count(prefixRange(treeNameKeys.versions(name)));
+  }
+
+  /** Removes a name with all its versions, or a single version given by its number. `not_found` when there is none. */
+  async remove(text: string): Promise<void> {
+    const { name, version, before } = parseTreeReference(text);
+    if (before !== undefined) {
+      throw new CairnError('invalid_argument', `say which version to remove by its number, as in "${name}@3"`);
+    }
+    await untilCommitted(this.parts, async () => {
+      const { item, row } = await this.#read(name);
+      const { success, trees } = version === undefined ? await this.#allOf(row) : await this.#oneOf(row, version);
+      return (await this.#commit(name, item, success, trees)) || undefined;
+    });
+  }
+
+  /**
+   * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
+   * `prunedAtOnceCountMax`, there may be more. Throws `not_found` if there is no such name.
+   */
+  async prune(name: string, rule: KeepRule, { before, next, isQuestion }: PruneOptions = {}): Promise<NamedTree[]> {
+    checkTreeName(name);
+    checkKeepRule(rule);
+    return untilCommitted(this.parts, async () => {
+      const { item } = await this.#read(name);
+      const pruned = await unkept(this.#versions(name), rule, before, next);
+      if (isQuestion || pruned.length === 0) return pruned;
+      const deletions = pruned.map(({ version }) => {
+        return { kind: 'delete', range: { start: treeNameKeys.version(name, version) } } as const;
+      });
+      // The name's row stays as it is, but others must notice that the versions have changed.
+      const again = { kind: 'put', key: item.key, value: item.value } as const;
+      const trees = pruned.map(({ tree }) => tree);
+      return (await this.#commit(name, item, [again, ...deletions], trees)) ? pruned : undefined;
+    });
+  }
+
+  async #allOf({ latest: { name }, last }: TreeNameRow): Promise<Removal> {
+    const { kv } = this.parts;
+    // If there are more versions than one transaction may delete, the
+    // oldest go first: an interruption then leaves a shorter list.
+    let from = 1;
+    for (; last - from >= limits.kvDeletedCountMax; from += limits.kvDeletedCountMax) {
+      const range = rangeOfVersions(name, from, from + limits.kvDeletedCountMax - 1);
+      const trees = await this.#treesIn(range);
+      await kv.txn({ success: [{ kind: 'delete', range }] });
+      this.#letGo(trees);
+    }
+    const range = rangeOfVersions(name, from, last);
+    return {
+      success: [
+        { kind: 'delete', range: { start: treeNameKeys.name(name) } },
+        { kind: 'delete', range },
+      ],
+      trees: await this.#treesIn(range),
+    };
+  }
+
+  async #oneOf({ latest, last }: TreeNameRow, version: number): Promise<Removal> {
+    const { name } = latest;
+    const [newest, second] = await this.versions(name, { limit: 2 });
+    const key = treeNameKeys.version(name, version);
+    const item = await this.parts.kv.get(key);
+    if (item === undefined) throw noVersion(name, `version ${version}`);
+    const left = newest?.version === version ? second : newest;
+    const nameKey = treeNameKeys.name(name);
+    return {
+      success: [
+        { kind: 'delete', range: { start: key } },
+        left === undefined
+          ? { kind: 'delete', range: { start: nameKey } }
+          : { kind: 'put', key: nameKey, value: encodeTreeName({ latest: left, last }) },
+      ],
+      trees: [decodeVersion(item.value).tree],
+    };
+  }
+
+  /** Returns false, and changes nothing, if the name has changed since it was read. `trees` are those of removed versions. */
+  async #commit(
+    name: string,
+    read: KeyValue | undefined,
+    success: readonly Operation[],
+    trees: readonly BlobHash[],
+  ): Promise<boolean> {
+    const compares = [unchanged(treeNameKeys.name(name), read)];
+    const { succeeded } = await this.parts.kv.txn({ compares, success });
+    if (succeeded) this.#letGo(trees);
+    return succeeded;
+  }
+
+  #letGo(trees: readonly BlobHash[]): void {
+    const { store, retention } = this.parts;
+    if (trees.length > 0) retention.letGo(treesNeed(store, trees));
+  }
+
+  /** The trees of the versions in a range. */
+  async #treesIn(range: KeyRange): Promise<BlobHash[]> {
+    const trees: BlobHash[] = [];
+    for await (const { tree } of this.#versionsIn(range)) trees.push(tree);
+    return trees;
+  }
+
+  async #read(name: string): Promise<{ readonly item: KeyValue; readonly row: TreeNameRow }> {
+    const item = await this.parts.kv.get(treeNameKeys.name(name));
+    if (item === undefined) throw new CairnError('not_found', `there is no tree named ${JSON.stringify(name)}`);
+    return { item, row: decodeTreeName(item.value) };
+  }
+
+  #versions(name: string): AsyncGenerator<NamedTree> {
+    return this.#versionsIn(prefixRange(treeNameKeys.versions(name)));
+  }
+
+  async *#versionsIn(range: KeyRange): AsyncGenerator<NamedTree> {
+    let after: Uint8Array | undefined;
+    for (let more = true; more; ) {
+      const page = await this.parts.kv.range(range, { after });
+      for (const { value } of page.items) yield decodeVersion(value);
+      after = page.items.at(-1)?.key;
+      more = page.more;
+    }
+  }
+}
+
+/** Both ends included. */
+function rangeOfVersions(name: string, oldest: number, newest: number): KeyRange {
+  return { start: treeNameKeys.version(name, newest), end: nextKey(treeNameKeys.version(name, oldest)) };
+}
+
+function otherVersion(name: string, expected: number, newest: number): CairnError {
+  const is = newest === 0 ? 'there is none' : `it is ${newest}`;
+  return new CairnError(
+    'failed_precondition',
+    `the newest version of ${JSON.stringify(name)} is not ${expected}: ${is}`,
+  );
+}
+
+function noVersion(name: string, what: string): CairnError {
+  return new CairnError('not_found', `the tree ${JSON.stringify(name)} has no ${what}`);
+}

@@ -1,0 +1,88 @@
+// What named trees need: their nodes, and the contents of their files, of every version.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, hashesEqual } from '../../base/digest.js';
+import { errorCode } from '../../base/errors.js';
+import { type NodeSource, nodesOf } from '../../format/tree/node-source.js';
+import { treeBlobs } from '../../format/tree/tree-blobs.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import type { Need, RootKind } from '../../store/gc/root.js';
+import { decodeVersion, treeNameKeys } from './tree-name-rows.js';
+
+const prefix = Buffer.from(treeNameKeys.allVersions()).toString();
+
+export function treeRoots(store: Pick<BlobStore, 'open'>): RootKind {
+  return {
+    prefix,
+    groupOf: (key) => key.slice(0, key.lastIndexOf('/') + 1),
+    holder({ value }) {
+      const { name } = decodeVersion(value);
+      return { kind: 'tree', id: name, name: async () => name };
+    },
+    root({ value }) {
+      const { name, version, tree } = decodeVersion(value);
+      const title = JSON.stringify(`${name}@${version}`);
+      return {
+        mark: treeNeed(store, tree).mark,
+        async describe(blob) {
+          const path = await pathOf(inTurns(store), tree, blob);
+          return path === undefined ? `the tree ${title}` : `${JSON.stringify(path)} of the tree ${title}`;
+        },
+      };
+    },
+  };
+}
+
+/** What several trees need. */
+export function treesNeed(store: Pick<BlobStore, 'open'>, trees: readonly BlobHash[]): Need {
+  return {
+    async mark(marks) {
+      let isWhole = true;
+      for (const tree of trees) isWhole = (await treeNeed(store, tree).mark(marks)) && isWhole;
+      return isWhole;
+    },
+  };
+}
+
+/** What one tree needs. */
+export function treeNeed(store: Pick<BlobStore, 'open'>, tree: BlobHash): Need {
+  return {
+    async mark(marks) {
+      if (!marks.enter(tree)) return true;
+      let isWhole = true;
+      try {
+        for await (const { missingNodes, files } of treeBlobs(inTurns(store), tree, (node) => marks.enter(node))) {
+          for (const { hash, size } of files) marks.add(hash, size);
+          if (missingNodes.length > 0) isWhole = false;
+        }
+      } catch (error) {
+        // The root is missing, or something is damaged.
+        if (!['not_found', 'invalid_argument', 'corrupt'].includes(errorCode(error))) throw error;
+        isWhole = false;
+      }
+      return isWhole;
+    },
+  };
+}
+
+/** Other work gets a turn before each node, since a node may have thousands of entries. */
+function inTurns(store: Pick<BlobStore, 'open'>): NodeSource {
+  const read = nodesOf(store);
+  return async (hash) => {
+    await nextTurn();
+    return read(hash);
+  };
+}
+
+/** The path of a file in the tree that has this content. */
+async function pathOf(source: NodeSource, tree: BlobHash, blob: BlobHash): Promise<string | undefined> {
+  try {
+    for await (const item of (await TreeReader.open(source, tree)).items()) {
+      if (item.kind === 'file' && hashesEqual(item.digest.hash, blob)) return item.path;
+    }
+  } catch {
+    // A damaged tree still needs its blobs; only the path remains unknown.
+  }
+  return undefined;
+}

@@ -1,0 +1,104 @@
+// Puts together what build tools are answered with: blobs under their SHA-256, and references.
+
+import type { GatewayParts, GatewayReading } from '../../api/gateway/gateway-deps.js';
+import { gatewayRoutes } from '../../api/gateway/gateways.js';
+import type { Route } from '../../api/http/router.js';
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import type { ListedNotes, NoteStore } from '../../base/key-record-store.js';
+import type { Random } from '../../base/random.js';
+import type { KvStore } from '../../meta/kv.js';
+import { LfsObjects } from '../../names/reference/lfs-objects.js';
+import { References, type ReferencesParts } from '../../names/reference/references.js';
+import { Sha256Store, type Sha256StoreParts } from '../../names/reference/sha256-store.js';
+import { dropStaleAlone, StaleNotes } from '../../names/reference/stale-key-records.js';
+import { LocalStore } from '../../store/cas/local-store.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import type { Copies } from './replication.js';
+
+/** The capability of a node whose GC keeps the parts that keys reference. */
+export const keepsKeyValues = 'keeps-key-values';
+
+export interface GatewaysParts extends Pick<ReferencesParts, 'isShared' | 'retention'> {
+  readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls' | 'cache'>;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly kv: KvStore;
+  readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
+  /** This server's own, or those of its bucket. */
+  readonly own: LocalStore | { readonly notes: ListedNotes };
+  /** Undefined where other servers keep nothing for this one. */
+  readonly copies: Pick<Copies, 'clusterNotes' | 'isReplicated'> | undefined;
+  /** As clients use it. */
+  readonly store: GatewayParts['blobs'];
+  readonly countLookup: GatewayParts['countLookup'];
+}
+
+export interface Gateways {
+  readonly routes: readonly Route[];
+  /** Undefined where that gateway is off. */
+  readonly remoteExecution: GatewayParts | undefined;
+  close(): Promise<void>;
+}
+
+/** `failed_precondition` for gateways that could not keep what they are given. */
+export function refuseGateways({ gateways, store }: ServerConfig): void {
+  if (gateways.length === 0) return;
+  if (store !== undefined) {
+    throw new CairnError(
+      'failed_precondition',
+      'gateways keep notes beside the blobs: the store that was given has none',
+    );
+  }
+}
+
+/** What any thread can do for build tools. */
+export function gatewayReading({
+  store,
+  notes,
+  durability,
+  countLookup,
+}: Sha256StoreParts & Pick<GatewayReading, 'countLookup'>): GatewayReading {
+  return { blobs: store, sha256: new Sha256Store({ store, notes, durability }), notes, countLookup };
+}
+
+export function composeGateways(parts: GatewaysParts): Gateways {
+  const { config, random, own, copies, isShared, store, retention, clock, countLookup } = parts;
+  const now = () => (copies?.isReplicated ? copies.clusterNotes.replicated : own.notes);
+  const notes: NoteStore = {
+    read: (keys) => now().read(keys),
+    write: (some) => now().write(some),
+    keep: (some) => now().keep(some),
+    written: (key, signal) => now().written(key, signal),
+  };
+  // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
+  const valuesAreParts = () =>
+    config.cache === undefined && parts.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
+  const gatewayParts: GatewayParts = {
+    ...gatewayReading({ store, notes, durability: config.durability, countLookup }),
+    references: new References({ notes, store, retention, isShared, clock, valuesAreParts }),
+    lfsObjects: new LfsObjects({ notes, store, retention, kv: parts.kv }),
+    random,
+    isEncrypted: config.tls !== undefined,
+  };
+  const stale = own instanceof LocalStore ? staleNotes(own, parts) : undefined;
+  stale?.start();
+  return {
+    routes: gatewayRoutes(config.gateways, gatewayParts),
+    remoteExecution: config.gateways.includes('bazel') ? gatewayParts : undefined,
+    close: async () => stale?.close(),
+  };
+}
+
+function staleNotes(own: LocalStore, { copies, clock, logger }: Pick<GatewaysParts, 'copies' | 'clock' | 'logger'>) {
+  return new StaleNotes({
+    ...{ notes: own.notes, clock, deletedCount: () => own.deletedCount },
+    dropStale: (found) =>
+      copies?.isReplicated
+        ? copies.clusterNotes.dropStale(found)
+        : dropStaleAlone(own.notes, (blob) => own.has(blob), found),
+    onFailed: (err) => logger.warn({ err }, 'keys of blobs that are gone were not removed'),
+  });
+}

@@ -1,0 +1,178 @@
+// Puts together what answers: RPCs, their lane, plain HTTP and LMOF for clients, and the calls of other nodes. All faces share one
+// budget of memory, and end together.
+
+import { setMaxListeners } from 'node:events';
+import type { Accounts } from '../../api/auth/accounts.js';
+import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
+import { NodeGate } from '../../api/auth/node-tokens.js';
+import { SignIn } from '../../api/auth/sign-in.js';
+import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
+import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
+import type { ServingState } from '../../api/common/serving-state.js';
+import { type HttpFace, httpFace } from '../../api/http/http-handler.js';
+import { createCors } from '../../api/listener/cors.js';
+import { createFront } from '../../api/listener/dispatcher.js';
+import type { PortParts } from '../../api/listener/protocol-listener.js';
+import { lmofFace } from '../../api/lmof/lmof-handler.js';
+import type { Metrics } from '../../api/metrics/metrics.js';
+import type { RpcParts } from '../../api/rpc/call/rpc-deps.js';
+import { TokenHolders } from '../../api/rpc/call/token-holders.js';
+import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
+import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import { nodeAdmission } from '../../api/rpc/node-admission.js';
+import { rpcHandler } from '../../api/rpc/rpc-handler.js';
+import { admission } from '../../api/rpc/token-admission.js';
+import { CompleteTrees } from '../../api/trees/complete-trees.js';
+import { ByteBudget } from '../../base/async/byte-budget.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { Random } from '../../base/random.js';
+import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { LocalStore } from '../../store/cas/local-store.js';
+import { Outboards } from '../../store/cas/outboards/outboards.js';
+import type { ListenAddress, ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { guardsFor } from '../config/origin-checks.js';
+import type { Closers } from '../open/closers.js';
+import type { OpenedNodes } from '../open/follow-nodes.js';
+import { keptUntil } from '../open/open-cache.js';
+import type { OpenedMetadata } from '../open/open-metadata.js';
+import { openOutboards } from '../open/open-outboards.js';
+import type { Gateways } from './gateways.js';
+import type { FilesComposition } from './names.js';
+import { agentParts, composeNodeCalls } from './node-calls.js';
+import { readersElsewhere } from './remote-readers.js';
+import type { Copies } from './replication.js';
+import type { RetentionComposition } from './retention.js';
+import type { ScrubComposition } from './scrubber.js';
+import type { SharedNumbers, Sharing } from './share-with-worker.js';
+
+export interface FacesParts {
+  readonly config: ServerConfig;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly tracer: CallTracer | undefined;
+  readonly serving: ServingState;
+  readonly metrics: Metrics;
+  readonly tokens: TransportTokens;
+  readonly numbers: SharedNumbers;
+  /** Memory for streams. */
+  readonly budget: ByteBudget;
+  /** This server's own store, or that of its bucket. */
+  readonly own: BlobStore;
+  readonly metadata: OpenedMetadata;
+  readonly accounts: Accounts;
+  readonly nodes: OpenedNodes;
+  readonly copies: Copies | undefined;
+  readonly scrub: ScrubComposition | undefined;
+  readonly retention: RetentionComposition;
+  readonly files: FilesComposition;
+  readonly gateways: Gateways | undefined;
+  /** Closes what is opened here. */
+  readonly closers: Closers;
+}
+
+export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
+  readonly http: HttpFace;
+  /** Ends calls that are still under way when a drain is over. */
+  readonly shutdown: AbortController;
+  /** Answers whatever comes in on one address. */
+  listenersFor(address: ListenAddress): RequestListeners & Pick<PortParts, 'lmof' | 'budget' | 'http2'>;
+}
+
+export function composeFaces(parts: FacesParts): Faces {
+  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, own, accounts, copies } = parts;
+  const { closers } = parts;
+  const { store, cluster, files, treeNames, apiRoutes } = parts.files;
+  const { gate } = accounts;
+
+  const shutdown = new AbortController();
+  // Every call under way listens to this signal.
+  setMaxListeners(0, shutdown.signal);
+  const calls = {
+    anonymous: new AnonymousRequests(),
+    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes),
+    nextCallId: tracer?.callIds(callIds()) ?? callIds(),
+    onCall: observeAll([
+      metrics.observeCall,
+      callLogger(logger),
+      slowCallLogger(logger, config.slowCallMilliseconds),
+      ...(tracer === undefined ? [] : [tracer.answered]),
+    ]),
+  };
+
+  const ownOutboards = openOutboards(own, config, random);
+  closers.add(() => ownOutboards.close());
+  const outboards = copies === undefined ? ownOutboards : new Outboards(copies.store);
+  closers.add(() => outboards.close());
+  const blobs = { store, outboards, keptUntil: keptUntil(clock, numbers.promises) };
+
+  const http = httpFace({
+    ...{ ...blobs, ...calls, treeNames, gate, clock, budget, random, logger, metrics, serving },
+    apiRoutes: [...apiRoutes, ...(parts.gateways?.routes ?? [])],
+  });
+  const lmof = lmofFace({
+    ...{ ...calls, files, cluster: cluster.cluster, gate, clock, logger },
+    budget: new ByteBudget(limits.lmofHeldBytesMax),
+  });
+  const rpcParts: RpcParts = { ...rpcPartsOf(parts), ...blobs, ...calls, shutdown: shutdown.signal };
+  const lane = config.lane ? new Lane(rpcParts) : undefined;
+  const rpc = (fallback: RequestListener) => rpcHandler(rpcParts, fallback, lane);
+
+  const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
+  const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
+  const beginHold = async () => parts.retention.holds.begin();
+  const nodeCalls = composeNodeCalls({
+    ...{ config, clients: rpcParts, store: copies?.own ?? own, outboards: ownOutboards, http },
+    admit: nodeAdmission(new NodeGate({ verify: verifyNode, keyTurn, clock })),
+    agent: own instanceof LocalStore ? agentParts({ config, store: own, clock, copies, beginHold }) : undefined,
+  });
+
+  const cors = createCors(config.corsOrigins);
+  const guardFor = guardsFor(config);
+  return {
+    http,
+    shutdown,
+    admit: rpcParts.admit,
+    verifyNode,
+    listenersFor: ({ face, host }) => ({
+      ...createFront({
+        ...{ guard: guardFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
+        ...(face === 'http' ? { rpc: undefined, lane: undefined, nodeCalls: undefined } : { rpc, lane, nodeCalls }),
+      }),
+      lmof: face === 'all' ? lmof : undefined,
+      budget,
+      http2: config.http2,
+    }),
+  };
+}
+
+/** What only RPCs need. */
+function rpcPartsOf(parts: FacesParts) {
+  const { config, logger, clock, random, serving, tokens, budget, own, copies, accounts, metadata } = parts;
+  const { cluster, files, treeNames, numberedFiles, streams } = parts.files;
+  const { retaining, calls } = parts.retention;
+  const { kv, members } = metadata;
+  const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
+  const tokenHolders = new TokenHolders();
+  return {
+    ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
+    ...{ advertise, recommendedConcurrency, negotiateConcurrency },
+    admit: admission({ gate: accounts.gate, tokens, tokenHolders, transportTokens }),
+    watchRevocation: accounts.gate.watch,
+    accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
+    refuseDeletion: retaining.refuseDeletion.bind(retaining),
+    retention: calls,
+    scrub: parts.scrub,
+    readersElsewhere: readersElsewhere({ opened: parts.nodes, nodeId, clock, random }),
+    cluster: cluster.service,
+    events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
+    remoteExecution: parts.gateways?.remoteExecution,
+    lookups: new TurnBudget(limits.lookupSliceCountMax),
+    completeTrees:
+      own instanceof LocalStore && copies === undefined ? new CompleteTrees(() => own.deletedCount) : undefined,
+  };
+}

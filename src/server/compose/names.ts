@@ -1,0 +1,164 @@
+// Puts together what is built on the metadata: the cluster of this one machine, files, the file API over both, and the names
+// of trees.
+
+import { freemem } from 'node:os';
+import { join } from 'node:path';
+import type { Route } from '../../api/http/router.js';
+import { startPageRoutes } from '../../api/http/start-page.js';
+import { streamRoutes } from '../../api/http/stream-routes.js';
+import { apiV1Routes } from '../../api/http/v1/api-v1.js';
+import { browserPageRoutes } from '../../api/http/web-ui.js';
+import { streamEvent } from '../../api/rpc/events/event-source.js';
+import type { ByteBudget } from '../../base/async/byte-budget.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { Random } from '../../base/random.js';
+import type { StagingArea } from '../../base/staging.js';
+import type { ClusterHealthSource } from '../../cluster/cluster.js';
+import { MaintenanceStore } from '../../cluster/maintenance-store.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { FollowedRows } from '../../meta/followed-rows.js';
+import type { KvStore } from '../../meta/kv.js';
+import { NumberedFiles } from '../../names/block/numbered-files.js';
+import { FileCatalog } from '../../names/file/file-catalog.js';
+import { FileService } from '../../names/file/file-service.js';
+import { UploadSessions } from '../../names/file/session/upload-sessions.js';
+import { LiveStreams } from '../../names/stream/live-streams.js';
+import { streamKeys } from '../../names/stream/stream-rows.js';
+import { TreeNames } from '../../names/tree/tree-names.js';
+import { StagingFiles } from '../../store/cas/files/staging-files.js';
+import { MemoryStaging } from '../../store/cas/memory-staging.js';
+import type { Retention } from '../../store/gc/retaining-store.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { readDocument } from '../documents.js';
+import type { HealthMonitor } from '../health/health-monitor.js';
+import type { Closers } from '../open/closers.js';
+import type { OpenedNodes } from '../open/follow-nodes.js';
+import { version } from '../version.js';
+import { readPageDocument, readPageFile } from '../web-files.js';
+import { type ClusterComposition, composeCluster } from './cluster.js';
+import { nodeStats } from './node-stats.js';
+import type { Copies } from './replication.js';
+
+export interface FilesParts {
+  readonly config: Pick<
+    ServerConfig,
+    'data' | 'store' | 'bucket' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
+  >;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly store: BlobStore;
+  readonly retention: Retention;
+  readonly kv: KvStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly budget: ByteBudget;
+  readonly nodes: OpenedNodes;
+  /** This node's own store. */
+  readonly own: Pick<BlobStore, 'usage'>;
+  /** Undefined where the metadata is not shared. */
+  readonly copies: Pick<Copies, 'rebalancing' | 'keepers' | 'mend' | 'locate'> | undefined;
+  /** Fails while what is new is not taken. */
+  refuseWrites(): void;
+  /** Connections of clients, of all threads. */
+  connections(): Promise<number>;
+  readonly health: ClusterHealthSource;
+  readonly monitor: Pick<HealthMonitor, 'add'>;
+  /** Whether other nodes have the same blobs. */
+  isReplicated(): boolean;
+  /** Closes what is opened here. */
+  readonly closers: Closers;
+}
+
+export interface FilesComposition {
+  /** Takes nothing new while the node is in maintenance. */
+  readonly store: BlobStore;
+  readonly cluster: ClusterComposition;
+  readonly files: FileService;
+  readonly treeNames: TreeNames;
+  readonly numberedFiles: NumberedFiles;
+  readonly streams: LiveStreams;
+  readonly apiRoutes: readonly Route[];
+}
+
+export async function composeFiles(parts: FilesParts): Promise<FilesComposition> {
+  const {
+    config,
+    logger,
+    retention,
+    kv,
+    clock,
+    random,
+    budget,
+    nodes: opened,
+    connections,
+    health,
+    monitor,
+    own,
+    refuseWrites,
+    isReplicated,
+    closers,
+  } = parts;
+  const staging = await openStaging(config);
+  const store = new MaintenanceStore(parts.store, { refuseWrites });
+  const catalog = new FileCatalog({ store, retention, kv, clock, random });
+  const fileParts = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
+  const files = new FileService(fileParts);
+  const freeBytes = async () => {
+    if (config.bucket !== undefined) return limits.bucketRoomBytes;
+    return config.store === undefined ? (await diskSpaceOf(config.data)).freeBytes : freemem();
+  };
+  const streams = new LiveStreams({
+    ...{ store, retention, kv, clock, random, nodeId: config.nodeId },
+    rows: await FollowedRows.open({
+      ...{ kv, clock, prefix: streamKeys.tailsPrefix },
+      onFailed: (err) => logger.warn({ err }, 'live streams cannot be followed at present'),
+    }),
+    announce: (change, key) => streamEvent(change, key, clock.now()),
+    standsInFor: (nodeId) => cluster.member.turn !== undefined && !opened.nodes.find(nodeId)?.isOnline,
+    onFailed: (err) => logger.warn({ err }, 'a stream that is over has not become a blob yet'),
+    // Nothing is known of a store that the caller has handed in.
+    diskSpace: async () => (config.store === undefined ? diskSpaceOf(config.data) : { totalBytes: 0, freeBytes: 0 }),
+  });
+  closers.add(() => streams.close());
+  const cluster = await composeCluster({
+    ...{ config, opened, logger, store, kv, clock, random, health, monitor, refuseWrites },
+    ...{ rebalancing: parts.copies?.rebalancing, keepers: parts.copies?.keepers, mend: parts.copies?.mend },
+    locate: parts.copies?.locate,
+    stats: nodeStats({ store: own, freeBytes, bytesMax: config.cache?.bytesMax, connections, streams }),
+    chunkCount: async () => (await files.counts()).chunks,
+  });
+  const uploads = new UploadSessions({
+    ...fileParts,
+    staging,
+    isShared: isReplicated,
+    report: (err) => logger.warn({ err }, 'upload sessions that have expired were not swept'),
+  });
+  closers.add(() => uploads.close());
+  const document = config.ui ? await readPageDocument() : undefined;
+  uploads.startSweeping();
+  streams.startSweeping();
+  return {
+    store,
+    cluster,
+    files,
+    treeNames: new TreeNames({ store, retention, kv, clock, random }),
+    numberedFiles: new NumberedFiles({ store, retention, kv, clock, random }),
+    streams,
+    apiRoutes: [
+      // The first route for a path counts: without the page, `/` says what this is.
+      ...(document === undefined ? [] : browserPageRoutes({ document, readFile: readPageFile })),
+      ...startPageRoutes({ version, readDocument }),
+      ...streamRoutes({ streams, store, random }),
+      ...apiV1Routes({ cluster: cluster.cluster, health, kv, files, uploads, random, version }),
+    ],
+  };
+}
+
+/** With a store that the caller has handed in, the staged ends of unfinished uploads are kept in memory. */
+async function openStaging({ data, store }: FilesParts['config']): Promise<StagingArea> {
+  if (store !== undefined) return new MemoryStaging();
+  return StagingFiles.open(nodeFileSystem, join(data, 'staging'));
+}

@@ -1,0 +1,71 @@
+// Puts together what answers the other nodes of the cluster: the services and the lane that clients use, over this node's own
+// store alone, and AgentService.
+
+import type { HttpFace } from '../../api/http/http-handler.js';
+import type { NodeCalls } from '../../api/listener/dispatcher.js';
+import type { RpcParts } from '../../api/rpc/call/rpc-deps.js';
+import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import { rpcHandler } from '../../api/rpc/rpc-handler.js';
+import type { AgentParts } from '../../api/rpc/services/agent-service.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { CairnError } from '../../base/errors.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { ServerConfig } from '../config/config.js';
+import { version } from '../version.js';
+
+interface OwnStoreParts extends Pick<AgentParts, 'store' | 'clock' | 'beginHold'> {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
+  /** Undefined for a node by itself. */
+  readonly copies: Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> | undefined;
+}
+
+export interface NodeCallsParts {
+  readonly config: Pick<ServerConfig, 'lane'>;
+  /** What clients are answered with. */
+  readonly clients: RpcParts;
+  /** This node's own. Nobody asks here what needs its blobs: the calling node has done so. */
+  readonly store: BlobStore;
+  readonly outboards: RpcParts['outboards'];
+  readonly admit: RpcParts['admit'];
+  readonly agent: AgentParts | undefined;
+  readonly http: Pick<HttpFace, 'refuse'>;
+}
+
+export function agentParts({ config, store, clock, beginHold, copies }: OwnStoreParts): AgentParts {
+  const known = () => {
+    if (copies === undefined) throw new CairnError('failed_precondition', 'this node keeps no copies for others');
+    return copies;
+  };
+  return {
+    ...{ nodeId: config.nodeId, version, store, clock, beginHold },
+    freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
+    fill: async (...group) => known().fill(...group),
+    writesSettled: async (...which) => copies?.writesSettled(...which),
+    take: async (...blob) => known().take(...blob),
+    swept: () => known().swept(),
+    notes: () => known().notes(),
+  };
+}
+
+export function composeNodeCalls(parts: NodeCallsParts): NodeCalls {
+  const { config, clients, store, outboards, admit, agent, http } = parts;
+  const rpcParts: RpcParts = {
+    ...clients,
+    ...{ store, outboards, admit, agent },
+    keptUntil: undefined,
+    refuseDeletion: undefined,
+    accounts: undefined,
+    watchRevocation: undefined,
+    kv: undefined,
+    treeNames: undefined,
+    members: undefined,
+    retention: undefined,
+    scrub: undefined,
+    remoteExecution: undefined,
+    readersElsewhere: undefined,
+    completeTrees: undefined,
+  };
+  const lane = config.lane ? new Lane(rpcParts) : undefined;
+  const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
+  return { lane, handler: rpcHandler(rpcParts, (request, response) => http.refuse(request, response, notFound), lane) };
+}

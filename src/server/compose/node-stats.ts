@@ -1,0 +1,43 @@
+// What this node tells of itself with each heartbeat.
+
+import { cpus, freemem, totalmem } from 'node:os';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { NodeStats } from '../../cluster/heartbeats.js';
+
+export interface NodeStatsParts {
+  readonly store: Pick<BlobStore, 'usage'>;
+  /** Bytes that the disk below the store has left. */
+  freeBytes(): Promise<number>;
+  /** What a cache may keep, however large the disk is. */
+  readonly bytesMax: number | undefined;
+  /** Connections of clients, of all threads. */
+  connections(): Promise<number>;
+  readonly streams: { readonly publishedCount: number };
+}
+
+/** Each call tells the use of the processors since the one before. */
+export function nodeStats(parts: NodeStatsParts): () => Promise<NodeStats> {
+  const { store, freeBytes, bytesMax = Number.POSITIVE_INFINITY, connections, streams } = parts;
+  let before = processorTimes();
+  return async () => {
+    const [usage, free, connectedClients] = await Promise.all([store.usage(), freeBytes(), connections()]);
+    const now = processorTimes();
+    const [busy, all] = [now.busy - before.busy, now.all - before.all];
+    before = now;
+    return {
+      activeStreams: streams.publishedCount,
+      connectedClients,
+      cpuUsage: all > 0 ? busy / all : 0,
+      memoryUsage: 1 - freemem() / totalmem(),
+      capacityBytes: Math.min(usage.bytes + free, bytesMax),
+      usedBytes: usage.bytes,
+      blobCount: usage.blobs,
+    };
+  };
+}
+
+function processorTimes(): { readonly busy: number; readonly all: number } {
+  const sums = cpus().map(({ times: { user, nice, sys, idle, irq } }) => ({ busy: user + nice + sys + irq, idle }));
+  const busy = sums.reduce((sum, each) => sum + each.busy, 0);
+  return { busy, all: sums.reduce((sum, each) => sum + each.idle, busy) };
+}

@@ -1,0 +1,367 @@
+// Puts together the blobs of a cluster: this node's own store and those of the other nodes become one. Until it is decided where blobs
+// lie, a node that has some goes on by itself; a node without any takes none.
+
+import type { AgentParts } from '../../api/rpc/services/agent-service.js';
+import { Places } from '../../base/async/semaphore.js';
+import { untilTrue } from '../../base/async/until-true.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { type Clock, sleep } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { OwnNotes } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { Random } from '../../base/random.js';
+import { transportOver } from '../../client/grpc/connect-transport.js';
+import { AgentClient } from '../../client/services/agent-client.js';
+import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
+import type { ClusterMember } from '../../cluster/cluster-member.js';
+import type { Rebalancing } from '../../cluster/rebalancing.js';
+import { isWholeIn, type RecoveryParts } from '../../cluster/recovery.js';
+import { settingsIn } from '../../cluster/settings.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Members } from '../../meta/raft/members.js';
+import type { ReferencedBlobs } from '../../names/reference/referenced-blobs.js';
+import { clientNodes, sweepsParts } from '../../store/replicated/delete/client-nodes.js';
+import { holdersOf, Sweeps } from '../../store/replicated/delete/two-phase-delete.js';
+import { cacheCapabilities, refuseOtherTerms } from '../../store/replicated/placement/cache-settings.js';
+import { dataNodes, holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
+import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
+import { countMoves } from '../../store/replicated/placement/partition-moves.js';
+import { groupOf, placementKey } from '../../store/replicated/placement/placement.js';
+import { PlacementKeeper, type PlacementState } from '../../store/replicated/placement/placement-controller.js';
+import { needsRepair, type PlacementAims } from '../../store/replicated/placement/placement-target.js';
+import { BehindRows } from '../../store/replicated/placement/stale-marks.js';
+import { NodeStores } from '../../store/replicated/quorum/node-stores.js';
+import { currentCopiesMin } from '../../store/replicated/quorum/replica-set.js';
+import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
+import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
+import { UseTellingStore } from '../../store/replicated/read-reporting-store.js';
+import { fillGroup, type MoveParts } from '../../store/replicated/repair/backfill.js';
+import { type DamagedCopies, repairDamage } from '../../store/replicated/repair/damage-repair.js';
+import { Pace } from '../../store/replicated/repair/rate-limiter.js';
+import { Mover } from '../../store/replicated/repair/rebalancer.js';
+import { mendCopies } from '../../store/replicated/repair/repair-blob.js';
+import { RebalancingCopies } from '../../store/replicated/repair/replica-rebalancing.js';
+import type { SweptNode } from '../../store/replicated/replica/delete-participant.js';
+import { type KeptPromises, OwnStore } from '../../store/replicated/replica/local-replica.js';
+import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
+import { LoneStore } from '../../store/replicated/unreplicated-store.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import type { OwnNode } from './cluster.js';
+import { type ClusterNotes, composeNotes } from './key-records.js';
+
+export interface CopiesParts {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'gateways'>;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly kv: KvStore;
+  /** This node's. */
+  readonly store: BlobStore & DamagedCopies;
+  readonly notes: OwnNotes;
+  /** What this node has promised about its blobs, if it is a cache. */
+  readonly promises: KeptPromises | undefined;
+  readonly sweepsCount: Int32Array;
+  readonly opened: OwnNode;
+  /** Of the Raft group that has the metadata, if one does. */
+  readonly members: Pick<Members, 'list' | 'requireCopies'> | undefined;
+  /** Called once, when blobs are no longer this node's alone. */
+  readonly onReplicated: () => void;
+  /** Those of the parts that clients of this node hold, or that work under way on it needs. */
+  findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]>;
+}
+
+export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> {
+  readonly mend: NonNullable<RecoveryParts['mend']>;
+  locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
+  readonly rebalancing: Rebalancing;
+  readonly keepers: Pick<Cluster, 'copyCount' | 'keepersOf'>;
+  /** This node's store, as all nodes use it. */
+  readonly own: OwnStore;
+  /** Registers another thread's `ReplicatedStore.settled`, until `gone` aborts. */
+  addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
+  /** As `ReplicatedStore.spread`. */
+  readonly spread: ReplicatedStore['spread'];
+  /** The blobs of the whole cluster. Closes this node's store. */
+  readonly store: BlobStore;
+  /** The notes of the whole cluster. To be used when the blobs are replicated. */
+  readonly clusterNotes: ClusterNotes;
+  /** What references need, here or in the whole cluster. */
+  readonly referenced: Pick<ReferencedBlobs, 'find'>;
+  readonly isReplicated: boolean;
+  /** False after a crash, until this node has compared its partitions with the other replicas. */
+  readonly isCompared: boolean;
+  readonly map: FollowedMap;
+  /** Has a hold that a client has begun here count wherever it asks for parts, until the returned function is called. */
+  shareHold(): Promise<() => void>;
+  readonly sweeps: Sweeps;
+  /** What this node says of itself when it joins. */
+  readonly capabilities: readonly string[];
+  /** To be called when this node has joined. Resolves when it is decided where blobs lie, or that takes too long. */
+  start(member: Pick<ClusterMember, 'turn' | 'compare' | 'known' | 'whenJoined'>): Promise<void>;
+  /** To be called before the node leaves. */
+  close(): Promise<void>;
+}
+
+export async function composeCopies(parts: CopiesParts): Promise<Copies> {
+  const { config, logger, clock, random, kv, opened, onReplicated } = parts;
+  const { rows, nodes, peers, generation } = opened;
+  const self = config.nodeId;
+  const map = new FollowedMap({ self, rows, nodes });
+  const own = new OwnStore({
+    ...{ store: parts.store, map, clock, promises: parts.promises, sweepsCount: parts.sweepsCount },
+    onSweepLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+  });
+  const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
+  const behind = new BehindRows({ kv, map, clock });
+  const tombstones = new Tombstones({ kv, map, random });
+  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
+  const clients = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
+  const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
+  const agentOf = (nodeId: string) => {
+    const node = nodes.find(nodeId);
+    if (node === undefined) throw new CairnError('unavailable', `nobody knows where the node ${nodeId} is`);
+    return agentAt(node.url);
+  };
+  const clusterNotes = composeNotes({
+    ...{ notes: parts.notes, map, behind, blobs: replicated, clock, nodeOf: agentOf },
+  });
+  const swept: SweptNode = {
+    condemn: (...sweep) => own.condemn(...sweep),
+    endSweep: (...sweep) => own.endSweep(...sweep),
+    findHeld: (some) => parts.findHeld(some),
+  };
+  const sweeps = new Sweeps({
+    ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
+    async clientNodes() {
+      const members = (await parts.members?.list()) ?? [];
+      return clientNodes(
+        nodes.list(),
+        members.map(({ name }) => name),
+      );
+    },
+    nodeOf: (nodeId) => (nodeId === self ? swept : agentOf(nodeId)),
+  });
+  /** Undefined while there is nowhere to go. */
+  const aims = (): PlacementAims | undefined => {
+    const settings = settingsIn(rows);
+    const candidates = dataNodes(nodes.list(), clock.now());
+    if (settings === undefined || !candidates.some(({ use }) => use === 'open')) return undefined;
+    return {
+      nodes: candidates,
+      copies: settings.replicas,
+      isBehind: (nodeId, group) => map.isBehind(nodeId, group),
+      fillsPerNodeMax: limits.groupsJoinedAtOnceCountMax,
+    };
+  };
+  const rebalancing = new RebalancingCopies({
+    ...{ kv, rows, clock },
+    countMoves() {
+      const wanted = aims();
+      return wanted === undefined || rows.get(placementKey) === undefined ? 0 : countMoves(map.placement, wanted);
+    },
+    isHandingOff() {
+      const isDraining = (nodeId: string) => nodes.find(nodeId)?.state === 'draining';
+      return map.placement.groups.some(
+        ({ replicas, leaving }) => replicas.some(isDraining) || leaving.some((nodeId) => map.isUp(nodeId)),
+      );
+    },
+    blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.groups.length,
+  });
+  const pace = new Pace(clock, () => {
+    const rate = rebalancing.bytesPerSecond;
+    const wanted = rate === undefined ? undefined : aims();
+    // A node that makes up for a lost replica may have to finish its other moves first, so none is throttled then.
+    if (rate === undefined || wanted === undefined || needsRepair(map.placement, wanted)) return undefined;
+    const movers = nodes.list().filter(({ isOnline, roles }) => isOnline && roles.includes('datanode')).length;
+    return rate / Math.max(1, movers);
+  });
+  const writers = new Set<ReplicatedStore['settled']>([(...which) => replicated.settled(...which)]);
+  const writesSettled: ReplicatedStore['settled'] = async (...which) => {
+    await Promise.all(Array.from(writers, (settled) => settled(...which)));
+  };
+  // A replica that was forgotten and comes back is no newcomer: what only it has may have been deleted.
+  const wasReplica = generation?.isReplica === true && settingsIn(rows) !== undefined;
+  const hasOldBlobs = () => !wasReplica && nodes.find(self)?.capabilities.includes(holdsBlobs) !== false;
+  const hasPlace = map.placement.groups.some(({ replicas, joining, leaving }) =>
+    [...replicas, ...joining, ...leaving].includes(self),
+  );
+  // A node that has a place, and was known to have nothing from before, got what it has from the others.
+  const isHolder =
+    !wasReplica &&
+    (!hasPlace || hasOldBlobs()) &&
+    (settingsIn(rows) === undefined || (await parts.store.list({ limit: 1 })).length > 0);
+  const moveParts: MoveParts = {
+    ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
+    notes: clusterNotes.groups,
+    pace: (...bytes) => pace.take(...bytes),
+    places: new Places(limits.copiesAtOnceCountMax),
+    readMany: (nodeId, digests) => stores.ask(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
+    isExpected: (nodeId) =>
+      dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),
+    async writesSettled(blobs) {
+      const { placementRevision } = map;
+      // A node that is known to be away has none under way any more.
+      const others = nodes.list().filter(({ nodeId, isOnline }) => isOnline && nodeId !== self);
+      await Promise.all([
+        writesSettled(blobs, placementRevision),
+        ...others.map(({ url }) => agentAt(url).awaitWrites(blobs, placementRevision)),
+      ]);
+    },
+  };
+  const mover = new Mover({
+    ...moveParts,
+    kv,
+    needsComparison: generation?.needsComparison ?? false,
+    onInPlace: () => nodes.dropCapability(self, holdsBlobs),
+    onFailed: (err) => logger.warn({ err }, 'blobs could not be moved between nodes: trying again'),
+  });
+
+  let isReplicated = false;
+  const look = () => {
+    if (isReplicated || (isHolder && rows.get(placementKey) === undefined)) return;
+    isReplicated = true;
+    onReplicated();
+  };
+  const stopLooking = map.onChange(look);
+  look();
+  const alone = new LoneStore({ store: parts.store, isReplicated: () => isReplicated, others: replicated });
+  const now = () => (isReplicated ? clients : alone);
+
+  let sharedHoldsCount = 0;
+  const openedAt = clock.monotonic();
+  /** Whether nodes that found the cluster with this one are still to come. Copies are spread at once over those that are there. */
+  const awaitsFounders = () =>
+    rows.get(placementKey) === undefined &&
+    nodes.list().length < config.raft.founders.length &&
+    clock.monotonic() - openedAt < limits.foundersMillisecondsMax;
+
+  const stopping = new AbortController();
+  let repairing: Promise<void> | undefined;
+
+  let keeper: PlacementKeeper | undefined;
+  const stateFor = (turn: number | undefined): PlacementState | undefined => {
+    const wanted = aims();
+    if (turn === undefined || wanted === undefined || !map.isCurrent || awaitsFounders()) return undefined;
+    const holders = nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
+    return {
+      ...{ row: rows.get(placementKey), placement: map.placement, reports: map.reports, aims: wanted },
+      holders: holders.map(({ nodeId }) => nodeId),
+    };
+  };
+
+  return {
+    rebalancing,
+    locate: (blobs) => locateReplicas({ map, nodes: stores, clock }, blobs),
+    keepers: {
+      copyCount: () => (isReplicated ? currentCopiesMin(map) : 1),
+      keepersOf: (blob) => (isReplicated ? map.placement.groups[groupOf(map.placement, blob)]!.replicas : [self]),
+    },
+    own,
+    map,
+    store: {
+      stat: (...question) => now().stat(...question),
+      open: (hash) => now().open(hash),
+      write: (...blob) => now().write(...blob),
+      writeMany: (...blobs) => now().writeMany(...blobs),
+      delete: (...blobs) => now().delete(...blobs),
+      list: (options) => now().list(options),
+      usage: () => now().usage(),
+      close: () => parts.store.close(),
+    },
+    get isCompared() {
+      return mover.isCompared;
+    },
+    get isReplicated() {
+      return isReplicated;
+    },
+    async shareHold() {
+      // A client that goes on elsewhere without it may have to send something once more.
+      if (sharedHoldsCount === limits.holdsSharedCountMax) return () => {};
+      sharedHoldsCount++;
+      const ended = new AbortController();
+      const others = isReplicated ? nodes.list().filter(({ nodeId, isOnline }) => isOnline && nodeId !== self) : [];
+      // Nobody stores anything through a node that does not answer.
+      const sharing = Promise.allSettled(others.map(({ url }) => agentAt(url).shareHold(ended.signal)));
+      await Promise.race([sharing, sleep(clock, limits.holdSharedMillisecondsMax)]);
+      return () => {
+        sharedHoldsCount--;
+        ended.abort();
+      };
+    },
+    clusterNotes,
+    notes: () => clusterNotes.own,
+    referenced: {
+      // Where nobody writes references, no deletion waits for other nodes, or fails with them.
+      find: (blobs) =>
+        (isReplicated && config.gateways.length > 0 ? clusterNotes.replicated : clusterNotes.own).findReferences(blobs),
+    },
+    sweeps,
+    swept: () => swept,
+    take: (...blob) => own.write(...blob),
+    capabilities: [
+      sweepsParts,
+      writesTombstones,
+      ...(isHolder ? [holdsBlobs] : []),
+      ...cacheCapabilities(config.cache?.keepSeconds),
+    ],
+    async fill(group, signal, onProgress) {
+      if (!map.placement.groups[group]?.replicas.includes(self)) {
+        throw new CairnError('failed_precondition', `this node keeps no copies of group ${group}`);
+      }
+      for await (const progress of fillGroup(moveParts, group, signal)) onProgress(progress);
+    },
+    writesSettled,
+    addWriter(settled, gone) {
+      writers.add(settled);
+      gone.addEventListener('abort', () => writers.delete(settled));
+    },
+    spread: (...written) => replicated.spread(...written),
+    async mend(chunk, signal) {
+      if (isReplicated) return mendCopies(moveParts, chunk, signal);
+      return { isWhole: await isWholeIn(parts.store, chunk, signal), mendedCopies: 0 };
+    },
+    async start(member) {
+      keeper = new PlacementKeeper({
+        ...{ kv, clock },
+        state: () => stateFor(member.turn),
+        compare: () => member.compare(),
+        beginsPlacing: async () => parts.members?.requireCopies(),
+        onFailed: (err) => logger.warn({ err }, 'it could not be changed where blobs lie: trying again'),
+      });
+      map.onChange(() => {
+        keeper?.look();
+        // The next change makes up for a failure.
+        if (member.turn !== undefined) rebalancing.endIfDone().catch(() => {});
+      });
+      keeper.look();
+      member.whenJoined(() => {
+        mover.start();
+        const onFailed = (err: unknown) => logger.warn({ err }, 'damaged copies could not be repaired: retrying');
+        repairing = repairDamage({ ...moveParts, store: parts.store, onFailed }, stopping.signal);
+        generation?.start({
+          changesCount: () => own.changesCount,
+          isReplica: () => isReplicated && !hasOldBlobs(),
+        });
+      });
+      if (settingsIn(rows) === undefined) return;
+      const keepSeconds = config.cache?.keepSeconds;
+      await refuseOtherTerms({ self, keepSeconds, nodes, known: () => member.known(), clock });
+      const isPlaced = () => map.placement.groups.every(({ replicas }) => replicas.length > 0);
+      await untilTrue(isPlaced, (listener) => map.onChange(listener), clock, limits.firstPlacementMillisecondsMax);
+    },
+    async close() {
+      stopLooking();
+      stopping.abort();
+      await repairing;
+      await keeper?.close();
+      await mover.close();
+      await clients.close();
+      await generation?.close(mover.isCompared);
+      map.close();
+    },
+  };
+}

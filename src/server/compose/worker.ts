@@ -1,0 +1,290 @@
+// Puts a worker together: the lane, and blobs, the bytes of files and short uploads over plain HTTP, on the owner's store, which the worker
+// reads by itself, or on the stores of all nodes that have copies of the blobs. It forwards all other requests to the owner.
+
+import { setMaxListeners } from 'node:events';
+import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
+import type { Gate } from '../../api/auth/authorizer.js';
+import { NodeGate } from '../../api/auth/node-tokens.js';
+import { everybody, type Principal } from '../../api/auth/principal.js';
+import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
+import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
+import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
+import { ServingState } from '../../api/common/serving-state.js';
+import { type HttpFace, httpFace } from '../../api/http/http-handler.js';
+import { routerRows } from '../../api/http/v1/api-route.js';
+import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
+import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
+import { createCors } from '../../api/listener/cors.js';
+import { createEntrance, isForNodes, type LaneChoice, laneStreams, plainGets } from '../../api/listener/dispatcher.js';
+import type { PortParts } from '../../api/listener/protocol-listener.js';
+import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
+import type { Admission, LaneParts } from '../../api/rpc/call/rpc-deps.js';
+import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import { nodeAdmission } from '../../api/rpc/node-admission.js';
+import { ByteBudget } from '../../base/async/byte-budget.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import type { Random } from '../../base/random.js';
+import type { CallTracer } from '../../lib/trace/call-tracer.js';
+import { MeteredStore } from '../../store/cas/metered-store.js';
+import { Outboards } from '../../store/cas/outboards/outboards.js';
+import type { SharedStore } from '../../store/cas/shared-store.js';
+import { LoneStore } from '../../store/replicated/unreplicated-store.js';
+import type { ListenAddress, ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { guardsFor } from '../config/origin-checks.js';
+import { keptUntil, promising } from '../open/open-cache.js';
+import type { ThreadLink } from '../threads/channel.js';
+import { linkedFiles } from '../threads/file-proxy.js';
+import type { Forwarder } from '../threads/forwarder.js';
+import { gatewayReading } from './gateways.js';
+import type { AskedAdmission, BudgetShares, SharedNumbers } from './share-with-worker.js';
+import type { WorkerCopiesParts } from './worker-replication.js';
+
+export type WorkerConfig = Pick<
+  ServerConfig,
+  | 'listen'
+  | 'lane'
+  | 'http2'
+  | 'transportTokens'
+  | 'negotiateConcurrency'
+  | 'recommendedConcurrency'
+  | 'advertise'
+  | 'corsOrigins'
+  | 'gateways'
+  | 'durability'
+  | 'allowedHosts'
+  | 'tls'
+  | 'logLevel'
+  | 'slowCallMilliseconds'
+  | 'openTelemetry'
+  | 'nodeId'
+> & {
+  /** Undefined for a node that keeps no copies for others. */
+  readonly cluster: WorkerCopiesParts['config'] | undefined;
+};
+
+export interface ComposeWorkerParts {
+  readonly config: WorkerConfig;
+  /** Tells this worker's calls from those of other threads, in the log. */
+  readonly name: string;
+  readonly store: SharedStore;
+  /** The same store as other nodes use it. */
+  readonly own: BlobStore;
+  readonly outboards: Outboards;
+  readonly numbers: SharedNumbers;
+  readonly shares: BudgetShares;
+  readonly owner: ThreadLink;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly tracer: CallTracer | undefined;
+  connections(): number;
+}
+
+export interface WorkerComposition {
+  readonly serving: ServingState;
+  readonly metrics: Metrics;
+  readonly anonymous: AnonymousRequests;
+  readonly shutdown: AbortController;
+  /** Resolves when nothing is written any more that requests have begun. */
+  settled(): Promise<void>;
+  /** To be called once, with the blobs of the whole cluster. Until then the owner answers what is asked of them. */
+  useCopies(store: BlobStore): void;
+  listenersFor(
+    address: ListenAddress,
+    forwarder: Forwarder,
+  ): RequestListeners & Pick<PortParts, 'lmof' | 'budget' | 'http2'>;
+}
+
+/** What answers clients. */
+interface Answerers {
+  readonly lane: Lane;
+  readonly http: HttpFace;
+}
+
+export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
+  const { config, name, outboards, numbers, shares, owner, logger, clock, random, tracer, connections } = parts;
+  const serving = new ServingState();
+  const metrics = createMetrics({ connections });
+  const shutdown = new AbortController();
+  setMaxListeners(0, shutdown.signal);
+  const ids = callIds();
+  const ownCallId = () => `${name}.${ids()}`;
+  const nextCallId = tracer?.callIds(ownCallId) ?? ownCallId;
+  const onCall = observeAll([
+    metrics.observeCall,
+    callLogger(logger),
+    slowCallLogger(logger, config.slowCallMilliseconds),
+    ...(tracer === undefined ? [] : [tracer.answered]),
+  ]);
+  const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
+  const anonymous = new AnonymousRequests();
+  const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
+  const readmit: Readmit = async (principal, need) => {
+    if (hasAccounts()) await owner.ask('readmit', { principal, need });
+  };
+  const revocations = new RevocationWatch(clock, readmit);
+  const gate: Gate = {
+    readmit,
+    watch: (principal, need, end) => revocations.watch(principal, need, end),
+    isOpen: () => !hasAccounts(),
+    admit: (caller, need) => (hasAccounts() ? owner.ask<Principal>('pass', { caller, need }) : everybody),
+  };
+  const laneParts = {
+    ...{ clock, budget, logger, serving, nextCallId, onCall },
+    keptUntil: keptUntil(clock, numbers.promises),
+    admit: ownersAdmission(owner, hasAccounts, config.transportTokens),
+    shutdown: shutdown.signal,
+    negotiateConcurrency: config.negotiateConcurrency,
+    lookups: new TurnBudget(limits.lookupSliceCountMax),
+    messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
+  };
+  const observed = (blobs: BlobStore) =>
+    new MeteredStore({ store: promising(blobs, numbers), clock, observe: metrics.observeStore });
+  const answerersOver = (
+    store: BlobStore,
+    outboards: Outboards,
+    remoteExecution?: LaneParts['remoteExecution'],
+  ): Answerers => {
+    const over = { ...laneParts, store, outboards };
+    const files = linkedFiles(owner, { store, budget, clock });
+    const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
+    return {
+      lane: new Lane({ ...over, remoteExecution, watchRevocation: gate.watch }),
+      http: httpFace({ ...over, gate, anonymous, random, metrics, apiRoutes }),
+    };
+  };
+  const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
+  const store = observed(
+    new LoneStore({
+      ...{ store: parts.store, isReplicated },
+      others: {
+        spread: (written, { part, signal } = {}) => owner.ask('spread', { written, part }, signal),
+        delete: (...blobs) => parts.store.delete(...blobs),
+      },
+    }),
+  );
+  const remoteExecution = config.gateways.includes('bazel')
+    ? gatewayReading({
+        ...{ store, notes: parts.store.notes, durability: config.durability },
+        countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+      })
+    : undefined;
+  const alone = answerersOver(store, outboards, remoteExecution);
+  const { http } = alone;
+  let together: Answerers | undefined;
+  const nodeGate = new NodeGate({
+    verify: (token) => owner.ask('verifyNode', token),
+    keyTurn: () => Atomics.load(numbers.keyTurn, 0),
+    clock,
+  });
+  const nodeLane = new Lane({
+    ...{ ...laneParts, outboards, store: parts.own },
+    ...{ keptUntil: undefined, admit: nodeAdmission(nodeGate) },
+  });
+  const answerers = () => (isReplicated() ? together : alone);
+  const cors = createCors(config.corsOrigins);
+  const guardFor = guardsFor(config);
+
+  return {
+    serving,
+    metrics,
+    anonymous,
+    shutdown,
+    async settled() {
+      await Promise.all([alone.http.settled(), together?.http.settled()]);
+    },
+    useCopies(store) {
+      together = answerersOver(observed(store), new Outboards(store));
+    },
+    listenersFor({ face, host }, forwarder) {
+      const hasLane = face !== 'http' && config.lane;
+      const laneFor: LaneChoice = (headers, path) => {
+        if (!hasLane) return undefined;
+        if (isForNodes(headers, path)) return nodeLane;
+        return answerers()?.lane;
+      };
+      const guard = guardFor(host);
+      const enters = createEntrance({ guard, cors, http, serving });
+      const takesStream = laneStreams({ guard, cors, laneFor });
+      const httpFor = (request: NodeRequest) =>
+        face !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
+          ? answerers()?.http
+          : undefined;
+      return {
+        lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
+        handler(request, response) {
+          const answerOnLane = laneFor(request.headers, request.url)?.matchRequest(request, response);
+          const answer = answerOnLane ?? httpFor(request)?.handler;
+          if (answer === undefined) forwarder.request(request, response);
+          else if (enters(request, response)) answer(request, response);
+        },
+        streams: takesStream,
+        gets: face === 'grpc' ? undefined : plainGets({ guard, cors, serving, httpNow: () => answerers()?.http }),
+        budget,
+        http2: config.http2,
+      };
+    },
+  };
+}
+
+function isBlobPath(path: string | undefined): boolean {
+  return path === '/blobs' || path?.startsWith('/blobs/') === true || path?.startsWith('/blobs?') === true;
+}
+
+/** Whether the bytes of a file are wanted. */
+function isFileRead({ method, url = '' }: NodeRequest): boolean {
+  return (method === 'GET' || method === 'HEAD') && /^\/api\/v1\/files\/f_[0-9a-f]{16}(\?|$)/.test(url);
+}
+
+/** To pass such a request on would cost more than to store its file. */
+function isShortUpload({ method, url = '', headers }: NodeRequest): boolean {
+  return method === 'POST' && /^\/api\/v1\/files(\?|$)/.test(url) && isShortForm(headers);
+}
+
+const tokenHeaders = ['authorization', 'x-cairn-transport-token'];
+
+/**
+ * Asks the owner, which has the tokens and the accounts, unless the answer is known. Without accounts, and with optional tokens,
+ * every call is admitted, and the owner only has to count a token the first time that a session presents it.
+ */
+function ownersAdmission(
+  owner: ThreadLink,
+  hasAccounts: () => boolean,
+  transportTokens: ServerConfig['transportTokens'],
+): Admission {
+  const sessions = new WeakMap<object, { readonly id: number; readonly seen: Set<string> }>();
+  let lastId = 0;
+  const stateOf = (session: object) => {
+    let state = sessions.get(session);
+    if (state === undefined) {
+      const id = ++lastId;
+      state = { id, seen: new Set() };
+      sessions.set(session, state);
+      (session as { once?(event: 'close', listener: () => void): void }).once?.('close', () =>
+        owner.tell('sessionEnded', id),
+      );
+    }
+    return state;
+  };
+  return (method, header, caller, session) => {
+    const isOpen = !hasAccounts() && transportTokens === 'optional';
+    if (isOpen && tokenHeaders.every((name) => !header.get(name))) return everybody;
+    const presented = tokenHeaders.flatMap((name) => header.get(name) ?? []).join(' ');
+    const state = session && stateOf(session);
+    if (isOpen && state?.seen.has(presented)) return everybody;
+    const headers: Record<string, string> = {};
+    for (const name of tokenHeaders) {
+      const value = header.get(name);
+      if (value !== null) headers[name] = value;
+    }
+    const question: AskedAdmission = { method, headers, caller, session: state?.id };
+    return owner.ask<Principal>('admit', question).then((principal) => {
+      if (state !== undefined && state.seen.size < limits.tokensPerSessionCountMax) state.seen.add(presented);
+      return principal;
+    });
+  };
+}

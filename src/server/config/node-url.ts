@@ -1,0 +1,39 @@
+// Where the other nodes of the cluster reach this one.
+
+import { hostname } from 'node:os';
+import { isLoopback } from '../../api/listener/origin-check.js';
+import type { Face, ServerConfig } from './config.js';
+
+interface Listening {
+  readonly face: Face;
+  readonly url: string;
+}
+
+const anyAddress = ['0.0.0.0', '[::]'];
+
+/**
+ * The address of the first listener that takes RPCs. One that listens on all addresses of the machine is reached at that of
+ * `--advertise`, or where the other members of its group reach it, or by the machine's name.
+ */
+export function nodeUrl(
+  { advertise, raft }: Pick<ServerConfig, 'advertise' | 'raft'>,
+  listeners: readonly Listening[],
+) {
+  const url = new URL((listeners.find(({ face }) => face !== 'http') ?? listeners[0]!).url);
+  if (advertise !== undefined) {
+    url.hostname = advertise.ip.includes(':') ? `[${advertise.ip}]` : advertise.ip;
+    url.port = `${advertise.port}`;
+  } else if (anyAddress.includes(url.hostname)) {
+    url.hostname = raft.advertise === undefined ? hostname() : new URL(`http://${raft.advertise}`).hostname;
+  }
+  return url.origin;
+}
+
+/** Whether this node tells an address of this machine alone, while others of its cluster are on other machines. */
+export function isOutOfReach({ meta, raft, etcd }: Pick<ServerConfig, 'meta' | 'raft' | 'etcd'>, url: string): boolean {
+  const isHere = (each: string) => isLoopback(new URL(each).hostname.replace(/^\[|\]$/g, ''));
+  if (meta === 'level' || !isHere(url)) return false;
+  const peers = [raft.advertise ?? [], raft.founders.map(({ address }) => address), raft.join].flat();
+  const others = meta === 'etcd' ? etcd : peers.map((address) => `http://${address}`);
+  return !others.every(isHere);
+}

@@ -1,0 +1,105 @@
+// Backups in a bucket. Only metadata knows which objects of a bucket count, and this one has no server that would keep it. So it is
+// saved in the bucket as well: now and then, and at the end. What was saved last is whole: objects that it names are deleted only
+// when it has a successor. One process may write at a time; a second one is noticed when it saves.
+
+import { join } from 'node:path';
+import type { PlaceStore } from '../../../backup/repository.js';
+import type { Clock } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
+import { type Random, uniqueName } from '../../../base/random.js';
+import { privateFileSystem as fs } from '../../../lib/log/node-file-system.js';
+import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import { prefixRange, textKey } from '../../../meta/keys.js';
+import { KvState } from '../../../meta/kv-state.js';
+import { LevelKv } from '../../../meta/level-kv.js';
+import { openLevelRowDb } from '../../../meta/level-row-db.js';
+import { nameBehind, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
+import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
+import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
+import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
+import { serverConfig } from '../../config/config.js';
+import type { createLogger } from '../../config/logger.js';
+import { Closers } from '../../open/closers.js';
+import { SavedMetadata } from '../../open/saved-metadata.js';
+
+export interface BucketBackupParts {
+  /** Closed with the backup. */
+  readonly objects: ObjectStore;
+  readonly isWritten: boolean;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: ReturnType<typeof createLogger>;
+}
+
+export async function openBucketBackup(parts: BucketBackupParts): Promise<PlaceStore> {
+  const { objects, isWritten, clock, random, logger } = parts;
+  const directory = await makeScratchDirectory();
+  const closers = new Closers();
+  closers.add(() => fs.removeDirectory(directory));
+  closers.add(() => objects.close());
+  try {
+    const db = await openLevelRowDb(join(directory, 'meta'));
+    const saved = new SavedMetadata({ objects, db, directory });
+    const isThere = await saved.load().catch(async (error) => {
+      await db.close();
+      throw error;
+    });
+    const kv = new LevelKv(await KvState.open(db), 'backup');
+    closers.add(() => kv.close());
+    if (!isThere) {
+      if (!isWritten) throw new CairnError('not_found', 'there is no backup in the bucket');
+      // Saved before the bucket says whose it is, or nobody could go on after an interruption in between.
+      if ((await objects.get('CAIRN')) === undefined) {
+        await kv.txn({ success: [{ kind: 'put', key: storeIdKey, value: textKey(uniqueName(random)) }] });
+        await saved.save();
+      }
+    }
+    // Nobody else uses this copy of the metadata. Whoever was at work when it was saved was broken off.
+    for (const { key } of (await kv.range(prefixRange(textKey(sessionsPrefix)))).items) {
+      await kv.txn({ success: endOfSession(nameBehind(sessionsPrefix, key)) });
+    }
+    await fs.makeDirectory(join(directory, 'bucket'));
+    const { indexMemoryBytes, maintenanceIntervalMilliseconds } = serverConfig();
+    const store = await openBucketStore({
+      ...{ kv, objects: saved.objects, clock, random, fs, nodeName: 'backup', indexMemoryBytes },
+      directory: join(directory, 'bucket'),
+      index: levelIndexHome(join(directory, 'index')),
+      cacheBytesMax: limits.backupCacheBytesMax,
+      // Who only reads changes nothing in the bucket.
+      maintenanceIntervalMilliseconds: isWritten
+        ? maintenanceIntervalMilliseconds
+        : limits.bucketReaderUpkeepMilliseconds,
+      findHeld: async () => [],
+      use: undefined,
+      isMetadataInBucket: true,
+      report: (level, message, details) => logger[level](details, message),
+    });
+    if (isWritten) {
+      closers.add(async () => {
+        await kv.compact((await kv.status()).revision);
+        await saved.save();
+      });
+    }
+    closers.add(() => store.close());
+    if (isWritten) {
+      const { isNewer, missing } = await store.takeInventory();
+      if (isNewer || missing.length > 0) {
+        // Somebody was broken off before he had saved all that he knew, or objects are lost. What is there counts.
+        await store.rebuild();
+        await saved.save();
+      }
+      closers.add(saved.saveRegularly(clock, (err) => logger.warn({ err }, 'what was backed up so far was not saved')));
+    }
+    return {
+      ...{ store, kv, isForBackups: true, isRemote: true },
+      listDamaged: (options) => store.listDamaged(options),
+      compact: () => store.tidyUp(),
+      close: () => closers.close(),
+    };
+  } catch (error) {
+    await closers.close().catch(() => {});
+    throw error;
+  }
+}

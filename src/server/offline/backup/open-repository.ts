@@ -1,0 +1,104 @@
+// Opens where backups are: a data directory of their own, or a bucket.
+
+import { join } from 'node:path';
+import { BackupPlace, type PlaceStore } from '../../../backup/repository.js';
+import { systemClock } from '../../../base/clock.js';
+import { assert, CairnError } from '../../../base/errors.js';
+import type { NoteStore } from '../../../base/key-record-store.js';
+import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
+import { systemRandom } from '../../../base/random.js';
+import { ensureClusterId } from '../../../cluster/cluster-id.js';
+import { copyLevelFiles } from '../../../lib/leveldb/level-files.js';
+import type { FileSystem } from '../../../lib/log/file-system.js';
+import { nodeFileSystem, privateFileSystem } from '../../../lib/log/node-file-system.js';
+import { openObjectStore } from '../../../lib/object-store/open-object-store.js';
+import type { KvStore } from '../../../meta/kv.js';
+import { KvState } from '../../../meta/kv-state.js';
+import { LevelKv } from '../../../meta/level-kv.js';
+import { openLevelRowDb } from '../../../meta/level-row-db.js';
+import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
+import { LocalStore } from '../../../store/cas/local-store.js';
+import { MetadataWitness } from '../../../store/gc/known-metadata.js';
+import { serverConfig } from '../../config/config.js';
+import { createLogger } from '../../config/logger.js';
+import { dataKinds } from '../../data-kinds.js';
+import { Closers } from '../../open/closers.js';
+import { isReadOnly } from '../../open/data-directory.js';
+import { knownMetadataFile } from '../../open/known-metadata-file.js';
+import { forgetReachedRevision } from '../../open/metadata-progress.js';
+import { surroundings } from '../../open/open-bucket.js';
+import { openStores } from '../../open/open-stores.js';
+import { makePrivateDirectory, warnIfOpen } from '../../open/private-directory.js';
+import { openBucketBackup } from './bucket-backup.js';
+
+const machine = { clock: systemClock, random: systemRandom };
+
+/**
+ * `place` is a directory, or `s3://BUCKET/FOLDER`. `isWritten`: a place that is new is made; otherwise it is `not_found`. Throws
+ * `failed_precondition` when the place has other things, or another process uses it.
+ */
+export async function openPlace(place: string, isWritten: boolean): Promise<BackupPlace> {
+  const open = place.startsWith('s3://') ? openBucket : openDirectory;
+  return BackupPlace.open({ ...machine, ...(await open(place, isWritten)), kinds: dataKinds });
+}
+
+async function openBucket(url: string, isWritten: boolean): Promise<PlaceStore> {
+  const objects = await openObjectStore(url, { ...machine, ...surroundings });
+  return openBucketBackup({ ...machine, objects, isWritten, logger: createLogger('warn') });
+}
+
+async function openDirectory(data: string, isWritten: boolean): Promise<PlaceStore> {
+  const names = await nodeFileSystem.list(data);
+  if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
+  if (!isWritten && (await isReadOnly(data))) return openReadOnly(data);
+  // The blobs of a backup include the hashes of passwords.
+  if (names.length === 0) await makePrivateDirectory(data);
+  const place = await openStopped(data, privateFileSystem);
+  await warnIfOpen(createLogger('warn'), data);
+  return place;
+}
+
+/** LevelDB writes when it is opened, so a copy of the metadata is, which has links to the large files. */
+async function openReadOnly(directory: string): Promise<PlaceStore> {
+  const closers = new Closers();
+  try {
+    const copy = await makeScratchDirectory();
+    closers.add(() => nodeFileSystem.removeDirectory(copy));
+    await copyLevelFiles(join(directory, 'meta'), copy);
+    const kv = new LevelKv(await KvState.open(await openLevelRowDb(copy)), 'backup');
+    closers.add(() => kv.close());
+    const store = await openReadOnlyStore({ fs: nodeFileSystem, directory, random: systemRandom });
+    closers.add(() => store.close());
+    return { store, kv, compact: async () => {}, close: () => closers.close() };
+  } catch (error) {
+    await closers.close().catch(() => {});
+    throw error;
+  }
+}
+
+/** Opens a data directory that no server has open, or makes it. */
+export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceStore & { readonly notes: NoteStore }> {
+  const logger = createLogger('warn');
+  const { store, metadata } = await openStores({
+    ...{ ...machine, config: serverConfig({ data }), logger, fs },
+    setReadOnly: () => {},
+  });
+  assert(store instanceof LocalStore, 'a data directory has a local store');
+  return {
+    ...{ store, kv: metadata.kv, notes: store.notes },
+    listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
+    async compact() {
+      // Each time gives back the space of one file.
+      for (let before = Number.POSITIVE_INFINITY; store.deadBytes() < before; await store.compact())
+        before = store.deadBytes();
+    },
+    close: () => metadata.close().finally(() => store.close()),
+  };
+}
+
+/** Has a server collect by this metadata from now on, also where it had other before. */
+export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
+  const id = await ensureClusterId(kv, systemRandom);
+  await forgetReachedRevision(data);
+  await new MetadataWitness({ kv, id, place: knownMetadataFile(data) }).trust();
+}

@@ -1,0 +1,152 @@
+// Checks the metadata of a stopped store, and that the blobs are there and whole that its files, uploads and named trees need.
+
+import { join, relative } from 'node:path';
+import type { BlobStore } from '../../../base/blob-store.js';
+import { systemClock } from '../../../base/clock.js';
+import { type BlobHash, emptyDigest, hashesEqual, hashKey, hashLength, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { crc32 } from '../../../base/node/crc32.js';
+import { systemRandom } from '../../../base/random.js';
+import { ensureClusterId } from '../../../cluster/cluster-id.js';
+import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
+import { countBadRows } from '../../../meta/check-rows.js';
+import { prefixRange } from '../../../meta/keys.js';
+import type { KvStore } from '../../../meta/kv.js';
+import { KvState } from '../../../meta/kv-state.js';
+import { LevelKv } from '../../../meta/level-kv.js';
+import { openLevelRowDb } from '../../../meta/level-row-db.js';
+import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
+import { PassedMarks } from '../../../store/gc/marks.js';
+import { NeededBlobs } from '../../../store/gc/reachability.js';
+import { dataKinds } from '../../data-kinds.js';
+import { knownMetadataFile } from '../../open/known-metadata-file.js';
+import { readReachedRevision } from '../../open/metadata-progress.js';
+import type { BlobsToCheck, CheckParts } from './finding.js';
+import { withLevelView } from './level-view.js';
+
+const restore = 'restore a backup of the whole data directory';
+
+/** Returns for each blob that is damaged or missing one of the things that need it, by `hashKey`; undefined if that is not known. */
+export async function checkMetadata(
+  parts: CheckParts,
+  directory: string,
+  blobs: BlobsToCheck,
+): Promise<ReadonlyMap<string, NeedyBlob> | undefined> {
+  const { data, report } = parts;
+  const advice = `${restore}; without one, --cut-metadata drops the first damaged change of a .log and all later ones`;
+  return withLevelView(parts, directory, { advice }, async (copy) => {
+    const db = await openLevelRowDb(copy);
+    const kv = new LevelKv(await KvState.open(db), 'fsck');
+    try {
+      const bad = await countBadRows(db);
+      if (bad > 0) {
+        report({
+          where: relative(data, directory),
+          what: `${bad} of its rows are damaged or missing`,
+          advice: restore,
+        });
+        return undefined;
+      }
+      await checkKnown(parts, kv);
+      await checkTails(parts, kv);
+      const { table, damaged, store } = blobs;
+      const isWhole = (hash: BlobHash) => table.sizeOf(hash) >= 0 && !damaged.has(hashKey(hash));
+      return await findNeeds(parts, kv, { store, isWhole });
+    } finally {
+      await kv.close();
+    }
+  });
+}
+
+export interface NeedyBlob {
+  readonly hash: BlobHash;
+  readonly neededBy: string;
+}
+
+/** Returns for each blob that is not whole, and needed, one of the things that need it, by `hashKey`. */
+export async function findNeeds(
+  { report }: Pick<CheckParts, 'report'>,
+  kv: KvStore,
+  { store, isWhole }: { readonly store: Pick<BlobStore, 'open'>; readonly isWhole: (hash: BlobHash) => boolean },
+): Promise<ReadonlyMap<string, NeedyBlob>> {
+  const found = new Map<string, NeedyBlob>();
+  const wrong = new Map<string, BlobHash>();
+  const marks = new PassedMarks((hash) => {
+    const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
+    if (!isFine && !found.has(hashKey(hash))) wrong.set(hashKey(hash), hash);
+  });
+  for await (const root of new NeededBlobs({ kv, clock: systemClock, kinds: dataKinds.roots({ store, kv }) }).roots()) {
+    wrong.clear();
+    const isWhole = await root.mark(marks);
+    // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.
+    const withoutPath =
+      wrong.size > limits.fsckPathsCountMax ? await root.describe(toHash(new Uint8Array(hashLength))) : '';
+    for (const [index, [key, hash]] of [...wrong].entries()) {
+      found.set(key, { hash, neededBy: index < limits.fsckPathsCountMax ? await root.describe(hash) : withoutPath });
+    }
+    // Otherwise a node that is missing or damaged says enough.
+    if (!isWhole && wrong.size === 0 && found.size === 0) {
+      report({
+        where: await root.describe(emptyDigest.hash),
+        what: 'its list of blobs makes no sense',
+        advice: 'store it again, or delete it',
+      });
+    }
+  }
+  return found;
+}
+
+async function checkKnown({ data, report }: CheckParts, kv: LevelKv): Promise<void> {
+  const where = 'metadata-known';
+  try {
+    const known = await knownMetadataFile(data).read();
+    // The name of a cluster that has none is made up in the copy alone.
+    const isSame = known?.id === (await ensureClusterId(kv, systemRandom));
+    // A member of a Raft group may have stopped before it applied all that it acknowledged.
+    const reached = (await fs.list(data)).includes('raft') ? 0 : (readReachedRevision(data) ?? 0);
+    if (known === undefined || (isSame && Math.max(known.revision, reached) <= (await kv.status()).revision)) return;
+    const advice = 'restore a backup, or have `cairn gc --trust-metadata` go by what there is';
+    report({ where, what: 'the metadata is older than what was here before, or another', advice });
+  } catch (error) {
+    if (!(error instanceof CairnError)) throw error;
+    report({ where, what: 'it is damaged', advice: 'delete it: the server writes another' });
+  }
+}
+
+/** The ends of uploads that are under way. */
+async function checkTails({ data, report }: CheckParts, kv: LevelKv): Promise<void> {
+  let after: Uint8Array | undefined;
+  for (let more = true; more; ) {
+    const page = await kv.range(prefixRange(uploadKeys.sessions()), { after });
+    for (const { value } of page.items) {
+      const { name, tail } = decodeUploadRow(value);
+      if (tail === undefined) continue;
+      // A restored directory has no such file, and an operator may delete it.
+      const checksum = await checksumOf(join(data, 'staging', tail.name), tail.size);
+      if (checksum === undefined || checksum === tail.checksum) continue;
+      report({
+        where: `staging/${tail.name}`,
+        what: `the end of the upload of ${JSON.stringify(name)} is damaged`,
+        advice: 'nothing is to be done: the upload goes on before it',
+      });
+    }
+    after = page.items.at(-1)?.key;
+    more = page.more;
+  }
+}
+
+async function checksumOf(path: string, size: number): Promise<number | undefined> {
+  const file = await fs.open(path, 'read');
+  if (file === undefined) return undefined;
+  try {
+    let checksum = 0;
+    for (let at = 0; at < size; at += limits.readBytesMax) {
+      const piece = new Uint8Array(Math.min(limits.readBytesMax, size - at));
+      checksum = crc32(piece.subarray(0, await file.read(piece, at)), checksum);
+    }
+    return checksum;
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,29 @@
+// Lets a closed LevelDB of a data directory be read, once its files have been checked. Opening it would change it, so a copy is
+// opened, which has links to the large files.
+
+import { mkdir, rm } from 'node:fs/promises';
+import { join, relative } from 'node:path';
+import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
+import { checkLevelFiles, copyLevelFiles } from '../../../lib/leveldb/level-files.js';
+import type { CheckParts, Finding } from './finding.js';
+
+/** Undefined, after a report, if the files are damaged: what LevelDB would make of them is left to chance. */
+export async function withLevelView<T>(
+  { data, wasClosed, report }: CheckParts,
+  directory: string,
+  whenDamaged: Pick<Finding, 'advice' | 'isDerived'>,
+  read: (copy: string) => Promise<T>,
+): Promise<T | undefined> {
+  const flaws = await checkLevelFiles(directory, wasClosed);
+  for (const { path, what } of flaws) report({ where: relative(data, path), what, ...whenDamaged });
+  if (flaws.length > 0) return undefined;
+  const scratch = await makeScratchDirectory({ lastResort: data });
+  try {
+    const copy = join(scratch, 'level');
+    await mkdir(copy);
+    await copyLevelFiles(directory, copy);
+    return await read(copy);
+  } finally {
+    await rm(scratch, { recursive: true });
+  }
+}

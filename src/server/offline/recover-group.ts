@@ -1,0 +1,38 @@
+// Makes one node of a Raft group that has lost its majority a new group of its own, and forgets the other members, so that no
+// write waits for their replicas. No server may have the node's data directory open.
+
+import { join } from 'node:path';
+import { systemClock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { systemRandom } from '../../base/random.js';
+import { forgetNodeTxn } from '../../cluster/node-rows.js';
+import { nodeFileSystem, privateFileSystem } from '../../lib/log/node-file-system.js';
+import { lastEntryOf, type Recovered, type RecoverParts, recoverAlone } from '../../meta/raft/recover-alone.js';
+import { serverConfig } from '../config/config.js';
+import { createLogger } from '../config/logger.js';
+import { openDataDirectory } from '../open/data-directory.js';
+
+/** `failed_precondition` when a server has it open, `not_found` when it holds no node of a group. */
+export function recoverGroup(data: string): Promise<Recovered> {
+  return withStoppedNode(data, (parts) => recoverAlone({ ...parts, txnFor: ({ name }) => forgetNodeTxn(name) }));
+}
+
+/** As `lastEntryOf`. Fails as `recoverGroup` does. */
+export function lastRaftEntry(data: string): ReturnType<typeof lastEntryOf> {
+  return withStoppedNode(data, lastEntryOf);
+}
+
+async function withStoppedNode<T>(data: string, work: (parts: RecoverParts) => Promise<T>): Promise<T> {
+  if (!(await nodeFileSystem.list(data)).includes('raft')) {
+    throw new CairnError('not_found', `${data} holds no node of a raft group`);
+  }
+  const config = serverConfig({ data });
+  const parts = { logger: createLogger('warn'), clock: systemClock, random: systemRandom };
+  // The store is opened for the sake of its lock, which a running server would hold.
+  const store = await openDataDirectory({ config, ...parts });
+  try {
+    return await work({ ...parts, fs: privateFileSystem, directory: join(data, 'raft') });
+  } finally {
+    await store.close();
+  }
+}

@@ -1,0 +1,40 @@
+// Keeps a new cluster from taking a prefix in etcd that is inside or around the prefix of another cluster.
+
+import type { Clock } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { hasClusterAt, refuseInnerCluster } from '../../cluster/nested-clusters.js';
+import { EtcdKv } from '../../meta/etcd/etcd-kv.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+
+export interface EtcdPrefixParts {
+  readonly config: Pick<ServerConfig, 'etcd' | 'etcdPrefix'>;
+  readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
+  readonly clock: Clock;
+}
+
+/** Fails with `failed_precondition` for a new cluster. One that exists already is only warned: its data has to stay reachable. */
+export async function checkEtcdPrefix(kv: KvStore, parts: EtcdPrefixParts): Promise<void> {
+  const isNew = !(await hasClusterAt(kv, ''));
+  if (isNew) await refuseInnerCluster(kv);
+  const outer = await findOuterPrefix(parts);
+  if (outer === undefined) return;
+  const message =
+    `--etcd-prefix ${parts.config.etcdPrefix} is inside ${outer}, the prefix of another cluster, which takes these keys ` +
+    'for its own: give each cluster a prefix that does not begin with that of the other';
+  if (isNew) throw new CairnError('failed_precondition', message);
+  parts.logger.warn(message);
+}
+
+async function findOuterPrefix({ config, clock }: EtcdPrefixParts): Promise<string | undefined> {
+  const [first, ...rest] = [...config.etcdPrefix];
+  const around = new EtcdKv({ endpoints: config.etcd, prefix: first!, clock });
+  try {
+    const shorter = rest.map((_, length) => rest.slice(0, length).join(''));
+    const isTaken = await Promise.all(shorter.map((prefix) => hasClusterAt(around, prefix)));
+    return isTaken.includes(true) ? first + shorter[isTaken.indexOf(true)]! : undefined;
+  } finally {
+    await around.close();
+  }
+}

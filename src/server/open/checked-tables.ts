@@ -1,0 +1,59 @@
+// Reads the tables of databases that are in use, once a day each, and finds those that the disk has changed. LevelDB does not look
+// at their checksums, so a damaged row could be taken for one that was deleted.
+
+import { basename } from 'node:path';
+import { type Clock, sleep } from '../../base/clock.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { systemCode } from '../../base/node/system-error.js';
+import { damageOfTable, tablesIn } from '../../lib/leveldb/level-files.js';
+
+export interface CheckedTablesParts {
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  /** The directories of the databases. */
+  readonly directories: () => Promise<readonly string[]>;
+}
+
+export class CheckedTables {
+  readonly #parts: CheckedTablesParts;
+  /** When each table was last found whole, by path. */
+  #checkedAt = new Map<string, number>();
+
+  constructor(parts: CheckedTablesParts) {
+    this.#parts = parts;
+  }
+
+  /** Throws `corrupt` if a table is damaged. Awaits `rest` after each that was read. Concurrent calls may read a table twice. */
+  async refuseDamaged(rest: () => Promise<void>): Promise<void> {
+    const { clock, directories } = this.#parts;
+    const checkedAt = new Map<string, number>();
+    for (const directory of await directories()) {
+      for (const path of await tablesIn(directory)) {
+        const last = this.#checkedAt.get(path) ?? Number.NEGATIVE_INFINITY;
+        const isDue = clock.monotonic() - last >= limits.tableCheckMilliseconds;
+        if (isDue) {
+          await this.#refuse(path);
+          // A retry after a damaged table does not read this one again.
+          this.#checkedAt.set(path, clock.monotonic());
+          await rest();
+        }
+        checkedAt.set(path, isDue ? clock.monotonic() : last);
+      }
+    }
+    this.#checkedAt = checkedAt;
+  }
+
+  async #refuse(path: string): Promise<void> {
+    try {
+      if ((await damageOfTable(path)) === undefined) return;
+      await sleep(this.#parts.clock, limits.tableAgainMilliseconds);
+      const damage = await damageOfTable(path);
+      if (damage === undefined) return;
+      const advice = 'stop the server and run `cairn fsck`';
+      throw new CairnError('corrupt', `the metadata is damaged: ${basename(path)}: ${damage}: ${advice}`);
+    } catch (error) {
+      // LevelDB has replaced the table meanwhile.
+      if (systemCode(error) !== 'ENOENT') throw error;
+    }
+  }
+}

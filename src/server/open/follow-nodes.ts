@@ -1,0 +1,51 @@
+// What a thread of this node knows of the others, and its connections to them.
+
+import type { Random } from '../../base/random.js';
+import { Nodes } from '../../cluster/nodes.js';
+import { FollowedRows } from '../../meta/followed-rows.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { readPem } from '../config/read-pem.js';
+import { Peers, type PeersParts } from './peers.js';
+
+export interface FollowNodesParts extends Pick<PeersParts, 'clock' | 'token' | 'durability' | 'tracer'> {
+  readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
+  readonly kv: Pick<KvStore, 'txn' | 'range' | 'watch'>;
+  readonly random: Random;
+  readonly tls: ServerConfig['raft']['tls'];
+}
+
+export interface OpenedNodes {
+  /** The rows of the metadata under `cluster/`. */
+  readonly rows: FollowedRows;
+  readonly nodes: Nodes;
+  readonly peers: Peers;
+  close(): Promise<void>;
+}
+
+/** Fails as the metadata does. */
+export async function followNodes(parts: FollowNodesParts): Promise<OpenedNodes> {
+  const { logger, kv, clock, random, token, durability, tls, tracer } = parts;
+  const rows = await FollowedRows.open({
+    ...{ kv, clock, prefix: 'cluster/' },
+    onFailed: (err) => logger.warn({ err }, 'changes of the cluster cannot be followed at present'),
+  });
+  const nodes = new Nodes({ kv, rows, clock, random });
+  const peers = new Peers({
+    ...{ clock, durability, token, tracer },
+    urlOf: (nodeId) => nodes.find(nodeId)?.url,
+    ...(tls && { ca: readPem(tls.ca), cert: readPem(tls.cert), key: readPem(tls.key) }),
+  });
+  nodes.onChange(() => peers.keepOnly(nodes.list().map(({ url }) => url)));
+  return {
+    rows,
+    nodes,
+    peers,
+    async close() {
+      nodes.close();
+      peers.close();
+      await rows.close();
+    },
+  };
+}

@@ -1,0 +1,72 @@
+// The file `promises` in a data directory: which promises ran when the server stopped, by its own time, and so also which blobs were
+// used least lately. It is there only while no server runs: one that dies leaves none.
+
+import { join } from 'node:path';
+import { limits } from '../../base/limits.js';
+import { crc32 } from '../../base/node/crc32.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+import type { SharedPromises } from '../../store/gc/leases.js';
+
+const headBytes = 8;
+const version = 1;
+const bytesFor = (cellsCount: number) => headBytes + 4 * cellsCount + 4;
+
+const pathIn = (directory: string) => join(directory, 'promises');
+
+interface SavedPromises {
+  readonly now: number;
+  readonly cells: Uint32Array;
+}
+
+/** Goes on with the promises in the file, and removes it. Changes nothing where there is none, or one that is damaged. */
+export async function takePromises(directory: string, { now, cells }: SharedPromises): Promise<void> {
+  const saved = await readPromises(directory, cells.length);
+  if (saved !== undefined) {
+    now[0] = saved.now;
+    cells.set(saved.cells);
+  }
+  await nodeFileSystem.remove(pathIn(directory));
+}
+
+/** Undefined where there is no file, or one that is damaged. */
+export async function readPromises(
+  directory: string,
+  cellsCount: number = limits.promiseCellsCount,
+): Promise<SavedPromises | undefined> {
+  const file = await nodeFileSystem.open(pathIn(directory), 'read');
+  if (file === undefined) return undefined;
+  const bytes = Buffer.alloc(bytesFor(cellsCount));
+  const length = await file.read(bytes, 0).finally(() => file.close());
+  return decodePromises(bytes.subarray(0, length), cellsCount);
+}
+
+export async function savePromises(directory: string, promises: SharedPromises): Promise<void> {
+  await replaceFile(nodeFileSystem, pathIn(directory), encodePromises(promises));
+}
+
+/** Undefined for bytes that are damaged, or those of another number of cells. */
+export function decodePromises(encoded: Uint8Array, cellsCount: number): SavedPromises | undefined {
+  const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
+  const isWhole = bytes.length === bytesFor(cellsCount) && bytes.readUInt32LE(0) === version;
+  if (!isWhole || crc32(bytes.subarray(0, -4)) !== bytes.readUInt32LE(bytes.length - 4)) return undefined;
+  const cells = new Uint32Array(cellsCount);
+  const view = viewOfCells(bytes);
+  for (let i = 0; i < cells.length; i++) cells[i] = view.getUint32(4 * i, true);
+  return { now: bytes.readUInt32LE(4), cells };
+}
+
+export function encodePromises({ now, cells }: SharedPromises): Buffer {
+  const bytes = Buffer.alloc(bytesFor(cells.length));
+  bytes.writeUInt32LE(version, 0);
+  bytes.writeUInt32LE(now[0]!, 4);
+  const view = viewOfCells(bytes);
+  for (let i = 0; i < cells.length; i++) view.setUint32(4 * i, cells[i]!, true);
+  bytes.writeUInt32LE(crc32(bytes.subarray(0, -4)), bytes.length - 4);
+  return bytes;
+}
+
+/** For millions of numbers a `Buffer` needs several times as long. */
+function viewOfCells(bytes: Buffer): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset + headBytes);
+}

@@ -1,0 +1,112 @@
+// The file `metadata-reached` in a data directory: the newest revision of the metadata that this server has acknowledged. A start
+// compares it with the metadata before anything is written there, and so notices every older copy of `meta/` or `raft/`.
+//
+// Each transaction overwrites the file in place before it is acknowledged, without a sync: that survives the death of the process and
+// costs microseconds. After a power loss the file may be some seconds old or torn, which hides a rollback and never invents one.
+
+import { closeSync, constants, fdatasyncSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import { crc32Text } from '../../base/node/crc32.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { currentRevision } from '../../meta/current-revision.js';
+import type { KvStore } from '../../meta/kv.js';
+import { distrustMetadata } from '../../store/gc/known-metadata.js';
+import { knownMetadataFile } from './known-metadata-file.js';
+import type { OpenedMetadata } from './open-metadata.js';
+
+const pathIn = (data: string) => join(data, 'metadata-reached');
+
+/** Of the same length for every revision. */
+function encode(revision: number): string {
+  const digits = String(revision).padStart(16, '0');
+  return `${digits} ${crc32Text(Buffer.from(digits))}\n`;
+}
+
+/** Undefined if the file is missing or torn. */
+export function readReachedRevision(data: string): number | undefined {
+  try {
+    const text = readFileSync(pathIn(data), 'latin1');
+    const revision = Number(text.slice(0, 16));
+    return text === encode(revision) ? revision : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** For a directory that no server has open, and whose metadata is replaced on purpose. */
+export function forgetReachedRevision(data: string): Promise<void> {
+  return nodeFileSystem.remove(pathIn(data));
+}
+
+/**
+ * Suspends GC and eviction if the metadata has gone back in time, and returns the same metadata with its progress recorded from now on.
+ * `onFailed` is called once if it cannot be recorded.
+ */
+export async function trackProgress(
+  data: string,
+  metadata: OpenedMetadata,
+  onFailed: (error: unknown) => void,
+): Promise<OpenedMetadata> {
+  const { kv } = metadata;
+  const opened = await currentRevision(kv);
+  const reached = readReachedRevision(data);
+  if (reached === undefined) await forgetReachedRevision(data);
+  else if (opened < reached) await distrustMetadata(knownMetadataFile(data));
+  const file = new ProgressFile(pathIn(data), onFailed);
+  file.record(opened);
+  const tracked: KvStore = {
+    get: (...request) => kv.get(...request),
+    range: (...request) => kv.range(...request),
+    count: (...request) => kv.count(...request),
+    async txn(txn) {
+      const result = await kv.txn(txn);
+      file.record(result.revision);
+      return result;
+    },
+    watch: (range, options) => kv.watch(range, options),
+    compact: (revision) => kv.compact(revision),
+    status: () => kv.status(),
+    close: () => kv.close(),
+  };
+  return { ...metadata, kv: tracked, close: () => metadata.close().finally(() => file.close()) };
+}
+
+/** Never throws: a full disk must not keep the server from starting, nor fail a transaction that is committed. */
+class ProgressFile {
+  #fd: number | undefined;
+  #revision = -1;
+  #hasFailed = false;
+  #isClosed = false;
+
+  constructor(
+    private readonly path: string,
+    private readonly onFailed: (error: unknown) => void,
+  ) {}
+
+  record(revision: number): void {
+    if (revision <= this.#revision || this.#isClosed) return;
+    this.#attempt(() => {
+      this.#fd ??= openSync(this.path, constants.O_WRONLY | constants.O_CREAT);
+      writeSync(this.#fd, encode(revision), 0);
+      this.#revision = revision;
+    });
+  }
+
+  close(): void {
+    const fd = this.#fd;
+    this.#fd = undefined;
+    this.#isClosed = true;
+    if (fd === undefined) return;
+    this.#attempt(() => fdatasyncSync(fd));
+    this.#attempt(() => closeSync(fd));
+  }
+
+  #attempt(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      if (!this.#hasFailed) this.onFailed(error);
+      this.#hasFailed = true;
+    }
+  }
+}

@@ -1,0 +1,87 @@
+// Puts together what makes the store a cache: promises of how long blobs stay, and the eviction of those used least lately.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { Random } from '../../base/random.js';
+import type { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
+import { type EvictedStore, Evictor } from '../../store/gc/evictor.js';
+import { Promises, type SharedPromises, sharePromises } from '../../store/gc/leases.js';
+import { PromisingStore } from '../../store/gc/leasing-store.js';
+import type { SharedNumbers } from '../compose/share-with-worker.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { BucketUse } from './bucket-leases.js';
+import { savePromises, takePromises } from './leases-file.js';
+
+export interface Cache {
+  readonly evictor: Evictor;
+  readonly promises: SharedPromises;
+  /** Starts the eviction. The store must be open: until then the directory may be somebody else's. */
+  start(stores: Parameters<Evictor['start']>[0]): Promise<void>;
+  /** For blobs that several servers share: what clients of this one have used. */
+  readonly use: BlobUse;
+  close(): Promise<void>;
+}
+
+export interface CacheParts {
+  readonly config: ServerConfig;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Undefined for a store that keeps everything, as one that the caller has handed in does. */
+export function openCache({ config, logger, clock, random }: CacheParts): Cache | undefined {
+  const { cache, data, store, bucket, meta } = config;
+  if (cache === undefined || store !== undefined) return undefined;
+  const { keepSeconds, bytesMax } = cache;
+  const promises = sharePromises(keepSeconds);
+  // Otherwise the others know more than a file that this server has left.
+  const isAlone = bucket === undefined || meta === 'level';
+  const evictor = new Evictor({
+    ...{ clock, random, bytesMax },
+    promises: new Promises(promises),
+    onEvicted: (evicted) => logger.info(evicted, 'evicted the blobs used least lately'),
+    onFailed: (err) => logger.warn({ err }, 'no blobs were evicted'),
+  });
+  return {
+    evictor,
+    promises,
+    use: new BucketUse(promises),
+    async start(stores) {
+      if (isAlone) await takePromises(data, promises);
+      evictor.start(stores);
+    },
+    async close() {
+      await evictor.close();
+      await savePromises(data, promises).catch((err: unknown) =>
+        logger.warn({ err }, 'the next start evicts nothing for a while'),
+      );
+    },
+  };
+}
+
+/** The store as one asks it who relies on the answers. */
+export function promising(store: BlobStore, { promises, holds }: Pick<SharedNumbers, 'promises' | 'holds'>): BlobStore {
+  return new PromisingStore({ store, promises: promises && new Promises(promises), holds });
+}
+
+/** Until when blobs stay that somebody finds now, in milliseconds of Unix time. Undefined where they stay until they are deleted. */
+export function keptUntil(clock: Clock, promises: SharedPromises | undefined): (() => number) | undefined {
+  return promises && (() => clock.now() + 1000 * promises.seconds);
+}
+
+/** A bucket, of which one server lets blobs go for all. It takes up what its blobs do, since small objects are packed again by themselves. */
+export function evictedBucket(store: BucketStore): EvictedStore {
+  return {
+    list: (options) => store.list(options),
+    get liveBytes() {
+      return store.bytesToWatch;
+    },
+    deadBytes: () => 0,
+    // Nothing goes without the consent of the others, so that no store is told to evict by itself.
+    evict: async (hashes) => hashes.map(() => false),
+    async compact() {},
+  };
+}

@@ -1,0 +1,176 @@
+// Opens the metadata with the engine that the configuration names.
+
+import { join } from 'node:path';
+import type { Clock } from '../../base/clock.js';
+import { CairnError, type ErrorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Tracer } from '../../base/tracer.js';
+import { becomeFirstOfMany } from '../../cluster/first-of-many.js';
+import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { compactRegularly } from '../../meta/compact-regularly.js';
+import { EtcdKv } from '../../meta/etcd/etcd-kv.js';
+import { prefixRange, textKey } from '../../meta/keys.js';
+import type { KvStore } from '../../meta/kv.js';
+import { KvState } from '../../meta/kv-state.js';
+import { LevelKv } from '../../meta/level-kv.js';
+import { MemoryRowDb } from '../../meta/memory-row-db.js';
+import type { Members } from '../../meta/raft/members.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import { readPem } from '../config/read-pem.js';
+import { checkEtcdPrefix } from './check-etcd-prefix.js';
+import { warnIfOpen } from './private-directory.js';
+import { type RaftThread, type RaftThreadParts, startRaftThread } from './raft-thread.js';
+import { tracedKv } from './traced-engines.js';
+
+type Logger = ReturnType<typeof createLogger>;
+
+export interface MetadataParts {
+  readonly config: Pick<ServerConfig, 'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix'>;
+  readonly logger: Logger;
+  readonly clock: Clock;
+  readonly tracer?: Tracer | undefined;
+  /** Frees some space on the disk of the data directory, for writes that cannot wait. */
+  readonly makeRoom?: (() => Promise<void>) | undefined;
+  /** Told why the metadata on this machine takes no writes, and without a reason when it takes them again. */
+  readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
+  /** Told repeatedly which peers a Raft group waits for, and of none at the end. */
+  readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
+}
+
+export interface OpenedMetadata {
+  readonly kv: KvStore;
+  /** The members of the Raft group; undefined for other engines. */
+  readonly members: Members | undefined;
+  close(): Promise<void>;
+}
+
+/** This process must hold the lock of the data directory. */
+export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata> {
+  const { config, logger, clock, tracer, makeRoom, setReadOnly = () => {} } = parts;
+  if (config.meta === 'etcd') {
+    // The operators of etcd decide how its history is compacted, since other programs may use it.
+    const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
+    try {
+      await checkEtcdPrefix(kv, parts);
+      await refuseForgetting(config, kv);
+    } catch (error) {
+      await kv.close();
+      throw error;
+    }
+    return { kv: tracedKv(kv, tracer), members: undefined, close: () => kv.close() };
+  }
+  if (config.store === undefined)
+    for (const name of ['meta', 'raft']) await warnIfOpen(logger, join(config.data, name));
+  const onTrouble = (err: CairnError | undefined) => {
+    setReadOnly(err?.code);
+    if (err === undefined) logger.info('the metadata takes writes again');
+    else logger.error({ err }, 'a write to the metadata has failed: it is opened again before it takes another');
+  };
+  const { kv, members } =
+    config.meta === 'raft'
+      ? await openGroup(
+          config,
+          logger,
+          { clock, makeRoom },
+          {
+            onFailed: (failure) =>
+              failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage'),
+            onWaiting: parts.onWaiting,
+          },
+        )
+      : await openLocal(config, { clock, makeRoom, onTrouble });
+  const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
+    logger.warn({ err: error }, 'the history of the metadata was not compacted'),
+  );
+  return {
+    kv: tracedKv(kv, tracer),
+    members,
+    async close() {
+      stopCompacting();
+      await kv.close();
+    },
+  };
+}
+
+/** With a store that the caller has handed in, the metadata is kept in memory alone. */
+async function openLocal(
+  { data, store, nodeId, role }: MetadataParts['config'],
+  level: LevelDbOptions,
+): Promise<Omit<OpenedMetadata, 'close'>> {
+  if (role === 'data') {
+    throw new CairnError(
+      'invalid_argument',
+      'a data node has its metadata from others: join a raft group, or use etcd',
+    );
+  }
+  if (store !== undefined) {
+    return { kv: new LevelKv(await KvState.open(new MemoryRowDb()), nodeId), members: undefined };
+  }
+  const directory = join(data, 'meta');
+  if (await isOfGroup(data)) {
+    throw new CairnError(
+      'failed_precondition',
+      `the metadata of ${data} is that of a raft group: give --meta raft, or move ${join(data, 'raft')} away to begin with none`,
+    );
+  }
+  return { kv: await LevelKv.open({ directory, nodeId, level }), members: undefined };
+}
+
+/** Whether the metadata of this machine is that of a raft group, and no other. */
+export async function isOfGroup(data: string): Promise<boolean> {
+  return !(await hasLocal(data)) && (await nodeFileSystem.list(join(data, 'raft/state'))).length > 0;
+}
+
+/** Whether this machine keeps metadata alone, or has done so and no group has taken it over. */
+async function hasLocal(data: string): Promise<boolean> {
+  return (await nodeFileSystem.list(data)).includes('meta');
+}
+
+/** Throws `failed_precondition` if this machine has metadata and etcd has none: all names would seem to be lost. */
+async function refuseForgetting({ data, store }: MetadataParts['config'], kv: KvStore): Promise<void> {
+  if (store !== undefined || !(await hasLocal(data))) return;
+  if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
+  throw new CairnError(
+    'failed_precondition',
+    `etcd has no metadata yet, and nobody would see that of ${data}: start with --meta level and save it with ` +
+      `\`cairn meta export\`, move ${join(data, 'meta')} away, start with --meta etcd and give it to \`cairn meta import\``,
+  );
+}
+
+async function openGroup(
+  { data, nodeId, role, raft }: MetadataParts['config'],
+  logger: Logger,
+  level: Pick<MetadataParts, 'clock' | 'makeRoom'>,
+  listeners: Pick<RaftThreadParts, 'onFailed' | 'onWaiting'>,
+): Promise<RaftThread> {
+  const { listen, founders, join: addresses, tls } = raft;
+  const self = founders.find(({ name }) => name === nodeId);
+  if (founders.length > 0 && self === undefined) {
+    throw new CairnError('invalid_argument', `the node ${nodeId} is not among its peers`);
+  }
+  const advertise = raft.advertise ?? self?.address;
+  const options = {
+    name: nodeId,
+    listen,
+    advertise,
+    founders: founders.length > 0 ? founders : [{ name: nodeId, address: advertise ?? '' }],
+    join: addresses,
+    joinSecretFile: raft.joinSecretFile,
+    votes: role !== 'data',
+    tls: tls && { cert: readPem(tls.cert), key: readPem(tls.key), ca: readPem(tls.ca) },
+  };
+  const directory = join(data, 'raft');
+  const metadata = (await hasLocal(data)) ? join(data, 'meta') : undefined;
+  if (metadata !== undefined && !(await nodeFileSystem.list(join(directory, 'state'))).includes('CURRENT')) {
+    // The group is yet to be founded, and will take this over.
+    const kv = await LevelKv.open({ directory: metadata, nodeId, level });
+    await becomeFirstOfMany(kv).finally(() => kv.close());
+  }
+  const { makeRoom } = level;
+  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeRoom, ...listeners });
+  if (await hasLocal(data))
+    logger.warn({ directory: metadata }, 'this metadata is not that of the group, and is not used');
+  return thread;
+}

@@ -1,0 +1,90 @@
+// Opens the two things that a server keeps: blobs and metadata. Opening them takes some room on the disk. Where it is full and
+// nothing is held back, as in a directory that an older release has filled, the index of blobs is removed to make room for the
+// metadata.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import { type ErrorCode, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { Quota } from '../../base/quota.js';
+import type { Tracer } from '../../base/tracer.js';
+import { refuseWithoutBucket } from '../../store/bucket/format/store-id.js';
+import { LocalStore } from '../../store/cas/local-store.js';
+import type { IndexHome } from '../../store/cas/rows/index-db.js';
+import { lateIndexHome } from '../../store/cas/rows/late-index.js';
+import type { KnownMetadataPlace } from '../../store/gc/known-metadata.js';
+import type { ServerConfig } from '../config/config.js';
+import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
+import { trackProgress } from './metadata-progress.js';
+import { type MetadataParts, type OpenedMetadata, openMetadata } from './open-metadata.js';
+import { refuseUnfinishedRestore } from './unfinished-restore.js';
+
+export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random' | 'fs'> {
+  readonly config: ServerConfig;
+  readonly tracer?: Tracer | undefined;
+  readonly quota?: Quota | undefined;
+  /** Told why a part takes no writes, and without a reason when it takes them again. */
+  setReadOnly(part: string, reason: ErrorCode | undefined, message?: string): void;
+  readonly onWaiting?: MetadataParts['onWaiting'];
+}
+
+export interface OpenedStores {
+  readonly store: BlobStore;
+  readonly metadata: OpenedMetadata;
+  /** Where it is remembered which metadata belongs to the blobs, if not in the data directory. */
+  readonly knownMetadata?: KnownMetadataPlace;
+}
+
+/** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
+export async function openServedStores(parts: OpenStoresParts): Promise<OpenedStores> {
+  const { config, logger } = parts;
+  if (config.store === undefined) await refuseUnfinishedRestore(config.data);
+  const opened = await openStores(parts);
+  if (config.store !== undefined) return opened;
+  const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');
+  try {
+    return { ...opened, metadata: await trackProgress(config.data, opened.metadata, onFailed) };
+  } catch (error) {
+    await opened.metadata.close().finally(() => opened.store.close());
+    throw error;
+  }
+}
+
+export async function openStores(parts: OpenStoresParts): Promise<OpenedStores> {
+  let isOpen = false;
+  const opened = await open(parts).catch((err) => {
+    if (errorCode(err) !== 'no_space') throw err;
+    parts.logger.warn({ err }, 'the disk is full: starting without the index, which is made anew when there is room');
+    // Until there is room enough for the index, the room that is left is for deletions.
+    const hasRoom = async () => (await diskSpaceOf(parts.config.data)).freeBytes >= limits.levelOpeningBytes;
+    return open(parts, (home) => lateIndexHome(home, async () => isOpen && hasRoom()));
+  });
+  isOpen = true;
+  return opened;
+}
+
+async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
+  const { config, logger, clock, random, tracer, quota, fs, setReadOnly } = parts;
+  const store =
+    config.store ??
+    (await openDataDirectory({
+      ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
+      onSyncFailure: () => setReadOnly('store', 'storage'),
+      onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
+    }));
+  try {
+    const metadata = await openMetadata({
+      ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
+      makeRoom: store instanceof LocalStore ? () => store.makeRoom() : undefined,
+      setReadOnly: (...why) => setReadOnly('metadata', ...why),
+    });
+    await refuseWithoutBucket(metadata.kv).catch(async (error) => {
+      await metadata.close();
+      throw error;
+    });
+    return { store, metadata };
+  } catch (error) {
+    await store.close();
+    throw error;
+  }
+}

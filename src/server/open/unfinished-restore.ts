@@ -1,0 +1,23 @@
+// The file `restore-unfinished` exists in a data directory while a restore fills it. Such a directory is not served.
+
+import { join } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { nodeFileSystem as fs } from '../../lib/log/node-file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+
+export const unfinishedRestoreFile = 'restore-unfinished';
+
+export function beginRestore(data: string): Promise<void> {
+  return replaceFile(fs, join(data, unfinishedRestoreFile), new Uint8Array(0));
+}
+
+export async function finishRestore(data: string): Promise<void> {
+  await fs.remove(join(data, unfinishedRestoreFile));
+  await fs.syncDirectory(data);
+}
+
+export async function refuseUnfinishedRestore(data: string): Promise<void> {
+  if (!(await fs.list(data)).includes(unfinishedRestoreFile)) return;
+  const message = `a restore into ${data} has not finished: run \`cairn restore PLACE --data ${data}\` again, which resumes it`;
+  throw new CairnError('failed_precondition', message);
+}

@@ -1,0 +1,132 @@
+// A worker thread: serves the connections that it is given, answers what it can, forwards the rest. If it dies, its
+// connections close, and the main thread starts another in its place.
+
+import { parentPort, workerData } from 'node:worker_threads';
+import { createPort, type Port } from '../api/listener/protocol-listener.js';
+import { sleep, systemClock } from '../base/clock.js';
+import type { BlobHash } from '../base/digest.js';
+import { assert } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import { systemRandom } from '../base/random.js';
+import { nodeFileSystem } from '../lib/log/node-file-system.js';
+import type { SharedChange, SharedParts } from '../store/cas/main-thread-store.js';
+import { Outboards } from '../store/cas/outboards/outboards.js';
+import { SharedStore } from '../store/cas/shared-store.js';
+import type { BudgetShares, SharedNumbers } from './compose/share-with-worker.js';
+import { composeWorker, type WorkerConfig } from './compose/worker.js';
+import type { WorkerCopies } from './compose/worker-replication.js';
+import { createLogger } from './config/logger.js';
+import { type OpenedTls, openTls } from './config/tls.js';
+import { drainPorts } from './drain.js';
+import { openTracing, tracedListeners } from './open/open-tracing.js';
+import { ThreadLink, toPlainError } from './threads/channel.js';
+import { Forwarder } from './threads/forwarder.js';
+import { LinkedOwnStore } from './threads/local-replica-proxy.js';
+import { receiveSockets } from './threads/socket-pipe.js';
+import { linkedOwner } from './threads/store-proxy.js';
+
+export interface WorkerStart {
+  readonly index: number;
+  readonly config: WorkerConfig;
+  readonly shared: SharedParts;
+  readonly numbers: SharedNumbers;
+  readonly shares: BudgetShares;
+  /** Path of the owner's end of the tunnel of each address. */
+  readonly tunnels: readonly string[];
+  /** Path of the pipe that brings connections, each with the index of its address in the configuration. */
+  readonly sockets: string;
+  /** How many connections each worker has, at its index. */
+  readonly held: Int32Array;
+}
+
+async function run(start: WorkerStart): Promise<void> {
+  const { index, config, shared, numbers, shares, tunnels, sockets, held } = start;
+  const clock = systemClock;
+  const random = systemRandom;
+  const logger = createLogger(config.logLevel);
+  const tracing = await openTracing({ config, logger, clock, random });
+  const tracer = tracing?.tracer;
+  const ports: Port[] = [];
+  let tls: OpenedTls | undefined;
+  let copies: WorkerCopies | undefined;
+  assert(parentPort !== null, 'a face worker is a thread');
+  const owner = new ThreadLink(parentPort, {
+    changed(change: SharedChange) {
+      store.changed(change);
+      if (change.kind === 'large-blob-removed') outboards.forget(change.hash).catch(() => {});
+    },
+    snapshot: () => composition.metrics.snapshot(),
+    reloadCertificates: () => tls?.files.reload(),
+    writesSettled: ({ blobs, placementRevision }: { blobs: readonly BlobHash[]; placementRevision: number }) =>
+      copies?.settled(blobs, placementRevision),
+    async drain(milliseconds: number) {
+      composition.serving.drain();
+      tls?.files.close();
+      await drainPorts(ports, composition.shutdown, clock, milliseconds);
+      await composition.settled();
+      await copies?.close();
+      await outboards.close();
+      await store.close();
+      await tracing?.close();
+    },
+  });
+  const store = new SharedStore({ shared, owner: linkedOwner(owner), fs: nodeFileSystem, clock, random });
+  const { directory, temporaryPrefix } = shared;
+  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
+  const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
+  const own = config.cluster === undefined ? store : new LinkedOwnStore(store, owner, numbers);
+  const composition = composeWorker({
+    config,
+    name: String(index + 1),
+    store,
+    own,
+    outboards,
+    numbers,
+    shares,
+    owner,
+    logger,
+    clock,
+    random,
+    tracer,
+    connections,
+  });
+  try {
+    tls = config.tls && (await openTls(config.tls, clock, logger));
+    for (const [at, address] of config.listen.entries()) {
+      const forwarder = new Forwarder({ path: tunnels[at]!, clock, logger, anonymous: composition.anonymous });
+      const port = createPort({
+        ...tracedListeners(composition.listenersFor(address, forwarder), tracer),
+        tls: tls?.end,
+        clock,
+        logger,
+      });
+      ports.push(port);
+    }
+    await receiveSockets(sockets, (socket, at) => {
+      const gone = () => Atomics.sub(held, index, 1);
+      if (socket === undefined) gone();
+      else ports[at]!.accept(socket.once('close', gone));
+    });
+  } catch (error) {
+    owner.tell('failed', toPlainError(error));
+    return;
+  }
+  owner.tell('ready', undefined);
+  if (config.cluster === undefined) return;
+  // Loaded only where it is needed. Until then the owner answers.
+  const { openWorkerCopies } = await import('./compose/worker-replication.js');
+  while (copies === undefined) {
+    try {
+      copies = await openWorkerCopies({
+        ...{ own, deleter: store, owner, logger, clock, random, tracer },
+        config: config.cluster,
+      });
+    } catch (err) {
+      logger.warn({ err }, 'a worker cannot reach the other nodes at present: trying again');
+      await sleep(clock, limits.followRetryMilliseconds);
+    }
+  }
+  composition.useCopies(copies.store);
+}
+
+await run(workerData as WorkerStart);

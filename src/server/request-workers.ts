@@ -1,0 +1,261 @@
+// The workers of a server, as the main thread uses them. The main thread listens, and gives each connection to the worker that has
+// the fewest; workers that have equally many take turns.
+//
+// A worker that dies takes only its own connections with it. The main thread releases what the worker held and starts another in its
+// place. New connections go to the other workers meanwhile, or wait if there is none.
+
+import type { Socket } from 'node:net';
+import { Worker } from 'node:worker_threads';
+import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
+import { backoff } from '../base/async/backoff.js';
+import { type Clock, sleep } from '../base/clock.js';
+import { CairnError } from '../base/errors.js';
+import { limits } from '../base/limits.js';
+import type { Logger } from '../base/logger.js';
+import { type Sharing, shareWithWorker } from './compose/share-with-worker.js';
+import type { WorkerConfig } from './compose/worker.js';
+import type { ServerConfig } from './config/config.js';
+import type { WorkerStart } from './request-worker.js';
+import { type PlainError, ThreadLink, toPlainError } from './threads/channel.js';
+import { ownHash } from './threads/local-replica-proxy.js';
+import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
+
+export interface FaceWorkersParts {
+  readonly config: ServerConfig;
+  readonly sharing: Sharing;
+  readonly tunnels: readonly string[];
+  readonly logger: Logger;
+  readonly clock: Clock;
+  /** The module that the threads run; a face worker unless it is given. */
+  readonly script?: URL | undefined;
+  /** Called when a worker has died and its replacement fails to start again and again. */
+  readonly onFailure: (error: Error) => void;
+}
+
+/** Worker threads load only compiled code, so this is in dist/ also when the server runs from its sources. */
+const faceWorker = new URL(
+  new URL('./request-worker.js', import.meta.url).href.replace('/src/server/', '/dist/server/'),
+);
+
+interface WorkerThread {
+  readonly thread: Worker;
+  readonly link: ThreadLink;
+  /** Resolves when the thread can take connections, and rejects if it fails before that. */
+  readonly ready: Promise<void>;
+  /** Resolves with the cause when the thread has ended and all that it held is released. */
+  readonly ended: Promise<Error>;
+}
+
+interface RunningWorker extends WorkerThread {
+  readonly sender: SocketSender;
+  /** The metrics that the worker reported last. */
+  snapshot: Snapshot;
+}
+
+export class FaceWorkers {
+  /** Workers that have died since the start. */
+  deathsCount = 0;
+  /** By the monotonic clock. */
+  lastDeathAt: number | undefined;
+  readonly #parts: FaceWorkersParts;
+  /** Undefined at the index of a worker that is starting. */
+  readonly #workers: (RunningWorker | undefined)[];
+  /** How many connections each worker has. The worker itself subtracts those that close. */
+  readonly #held: Int32Array;
+  /** Connections that came while no worker was running. The listeners bound their number. */
+  readonly #waiting: { readonly socket: Socket; readonly address: number }[] = [];
+  /** The counters of dead workers, so that the server's counters never decrease. */
+  #retired: Promise<Snapshot> = Promise.resolve([]);
+  #last = 0;
+  #isStopping = false;
+
+  private constructor(parts: FaceWorkersParts) {
+    this.#parts = parts;
+    this.#workers = Array.from({ length: parts.config.workers }, () => undefined);
+    this.#held = new Int32Array(new SharedArrayBuffer(4 * parts.config.workers));
+  }
+
+  /** Resolves when all workers are ready to be given connections. */
+  static async start(parts: FaceWorkersParts): Promise<FaceWorkers> {
+    const workers = new FaceWorkers(parts);
+    const starts = await Promise.allSettled(workers.#workers.map((_, index) => workers.#start(index)));
+    const failed = starts.find((start) => start.status === 'rejected');
+    if (failed === undefined) return workers;
+    await workers.drain(0);
+    throw failed.reason;
+  }
+
+  async #start(index: number): Promise<void> {
+    const pipe = await openSocketPipe(this.#parts.config.data);
+    let started: WorkerThread | undefined;
+    try {
+      started = this.#spawn(index, pipe.path);
+      await started.ready;
+      const sender = await pipe.sender;
+      if (started.thread.threadId === -1) throw await started.ended;
+      this.#add(index, { ...started, sender, snapshot: [] });
+    } catch (error) {
+      void pipe.sender.then((sender) => sender.close());
+      await started?.thread.terminate();
+      throw error;
+    } finally {
+      await pipe.close();
+    }
+  }
+
+  #spawn(index: number, sockets: string): WorkerThread {
+    const { config, sharing, tunnels, logger, script = faceWorker } = this.#parts;
+    const shared = shareWithWorker(sharing, (change) => link.tell('changed', change));
+    const workerData: WorkerStart = {
+      ...{ index, tunnels, sockets, config: workerConfig(config), held: this.#held },
+      ...{ shared: shared.parts, shares: shared.shares, numbers: sharing.numbers },
+    };
+    const thread = new Worker(script, { workerData, name: `faces ${index + 1}` });
+    let start: { resolve(): void; reject(error: Error): void };
+    const ready = new Promise<void>((resolve, reject) => {
+      start = { resolve, reject };
+    });
+    const link: ThreadLink = new ThreadLink(thread, {
+      ...shared.handlers,
+      ready: () => start.resolve(),
+      failed: ({ code, message }: PlainError) => start.reject(new CairnError(code, message)),
+    });
+    sharing.copies?.addWriter(
+      (blobs, placementRevision) => link.ask<void>('writesSettled', { blobs: blobs.map(ownHash), placementRevision }),
+      shared.gone,
+    );
+    let thrown: unknown;
+    thread.on('error', (error) => {
+      thrown = error;
+    });
+    const ended = new Promise<number>((resolve) => thread.once('exit', resolve)).then(async (exitCode) => {
+      link.end();
+      const cause = thrown ?? new Error(`a worker ended with exit code ${exitCode}`);
+      const { code, message } = toPlainError(cause);
+      const error = new CairnError(code, message, { cause });
+      start.reject(error);
+      await shared.release().catch((err) => logger.warn({ err }, "cannot remove a dead worker's temporary files"));
+      return error;
+    });
+    return { thread, link, ready, ended };
+  }
+
+  #add(index: number, worker: RunningWorker): void {
+    if (this.#isStopping) {
+      void worker.thread.terminate().then(() => worker.sender.close());
+      return;
+    }
+    this.#workers[index] = worker;
+    worker.thread.once('exit', () => this.#remove(index, worker));
+    for (const { socket, address } of this.#waiting.splice(0)) if (!socket.destroyed) this.give(socket, address);
+  }
+
+  #remove(index: number, { sender, snapshot, ended }: RunningWorker): void {
+    this.#workers[index] = undefined;
+    sender.close();
+    Atomics.store(this.#held, index, 0);
+    this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
+    if (this.#isStopping) return;
+    this.deathsCount++;
+    this.lastDeathAt = this.#parts.clock.monotonic();
+    void ended.then((error) => this.#replace(index, error));
+  }
+
+  /** Never rejects. */
+  async #replace(index: number, death: Error): Promise<void> {
+    const { logger, clock, onFailure } = this.#parts;
+    logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died: starting another');
+    for (let failures = 0; !this.#isStopping; failures++) {
+      try {
+        await this.#start(index);
+        return;
+      } catch (err) {
+        // With another worker the server keeps serving, and this one keeps trying.
+        if (failures + 1 >= limits.workerStartsCountMax && this.#running().length === 0) {
+          onFailure(err as Error);
+          return;
+        }
+        logger.error({ err, worker: index + 1 }, 'a worker cannot start: trying again');
+        await sleep(clock, backoff(failures, limits.workerStartPauseMilliseconds));
+      }
+    }
+  }
+
+  #running(): RunningWorker[] {
+    return this.#workers.filter((worker) => worker !== undefined);
+  }
+
+  /** Gives a worker a connection of which nothing was read. `address` is the index of the address that it came in at. */
+  give(socket: Socket, address: number): void {
+    const held = this.#held;
+    let chosen: number | undefined;
+    let fewest = Number.POSITIVE_INFINITY;
+    let all = 0;
+    for (let turn = 1; turn <= held.length; turn++) {
+      const index = (this.#last + turn) % held.length;
+      const count = Atomics.load(held, index);
+      all += count;
+      if (count >= fewest || this.#workers[index] === undefined) continue;
+      fewest = count;
+      chosen = index;
+    }
+    if (all >= limits.connectionsCountMax) socket.destroy();
+    else if (chosen === undefined) this.#waiting.push({ socket: socket.on('error', () => {}), address });
+    else {
+      this.#last = chosen;
+      if (this.#workers[chosen]!.sender.send(socket, address)) Atomics.add(held, chosen, 1);
+    }
+  }
+
+  /** The metrics of each worker, and the counters of dead ones. */
+  async snapshots(): Promise<Snapshot[]> {
+    await Promise.allSettled(
+      this.#running().map(async (worker) => {
+        worker.snapshot = await worker.link.ask<Snapshot>('snapshot', undefined);
+      }),
+    );
+    return [...this.#running().map(({ snapshot }) => snapshot), await this.#retired];
+  }
+
+  /** A worker that starts later reads the files by itself. */
+  async reloadCertificates(): Promise<void> {
+    await Promise.allSettled(this.#running().map(({ link }) => link.ask('reloadCertificates', undefined)));
+  }
+
+  /** Resolves when no worker has a connection left. `give` must not be called any more. The threads end with the process. */
+  async drain(milliseconds: number): Promise<void> {
+    this.#isStopping = true;
+    for (const { socket } of this.#waiting.splice(0)) socket.destroy();
+    await Promise.allSettled(this.#running().map(({ link }) => link.ask('drain', milliseconds)));
+    for (const { thread, sender } of this.#running()) {
+      thread.unref();
+      sender.unref();
+    }
+  }
+}
+
+function workerConfig(config: ServerConfig): WorkerConfig {
+  const { listen, lane, http2, transportTokens, negotiateConcurrency, recommendedConcurrency } = config;
+  const { advertise, corsOrigins, allowedHosts, gateways, tls, logLevel, nodeId, durability, cache } = config;
+  const { slowCallMilliseconds, openTelemetry } = config;
+  return {
+    listen,
+    lane,
+    http2,
+    transportTokens,
+    negotiateConcurrency,
+    recommendedConcurrency,
+    advertise,
+    corsOrigins,
+    gateways,
+    durability,
+    allowedHosts,
+    tls,
+    logLevel,
+    slowCallMilliseconds,
+    openTelemetry,
+    nodeId,
+    cluster:
+      config.meta === 'level' ? undefined : { nodeId, data: config.data, durability, cache, tls: config.raft.tls },
+  };
+}

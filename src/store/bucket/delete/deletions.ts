@@ -1,0 +1,148 @@
+// Deletes blobs for callers of this node. What is asked for while a removal goes on waits, and goes together.
+
+import type { DeleteOptions } from '../../../base/blob-store.js';
+import type { DeletionCause } from '../../../base/deletion-cause.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import { unlessNote } from '../../cas/rows/table-slot.js';
+import type { RemovalTerms } from '../format/commit-log-rows.js';
+import type { SharedOrder } from '../log/commit-log.js';
+import type { ObjectRows } from '../log/object-rows.js';
+import type { Garbage } from './dead-objects.js';
+import type { OpenRemoval, Removals } from './two-phase-delete.js';
+
+interface Deletion {
+  readonly hashes: readonly BlobHash[];
+  readonly options: DeleteOptions;
+  resolve(wereThere: boolean[]): void;
+  reject(error: unknown): void;
+}
+
+export interface DeletionsParts {
+  readonly order: SharedOrder;
+  readonly rows: ObjectRows;
+  readonly removals: Removals;
+  readonly garbage: Garbage;
+  /** See `findOwnObject`. */
+  readonly ownObjectOf: (hash: BlobHash) => Promise<string | undefined>;
+}
+
+/** Blobs that count as missing for whoever would rely on them; see `SharedBlobs` in `retain/`. */
+export interface CondemnedBlobs {
+  readonly blobs: BlobHash[];
+  end(unneeded: readonly BlobHash[]): Promise<{ readonly deleted: BlobHash[]; readonly spared: BlobHash[] }>;
+}
+
+export class Deletions {
+  readonly #parts: DeletionsParts;
+  #waiting: Deletion[] = [];
+  #isRunning = false;
+
+  constructor(parts: DeletionsParts) {
+    this.#parts = parts;
+  }
+
+  delete(hashes: readonly BlobHash[], options: DeleteOptions): Promise<boolean[]> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ hashes, options, resolve, reject });
+      if (!this.#isRunning) void this.#run();
+    });
+  }
+
+  /** Never rejects. */
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    // Others of the same turn come along.
+    await Promise.resolve();
+    while (this.#waiting.length > 0) {
+      const batch = this.#take();
+      try {
+        const deleted = await this.#deleteAll(batch);
+        // Of several who want the same, the first has deleted it.
+        for (const { hashes, resolve } of batch) resolve(hashes.map((hash) => deleted.delete(hashKey(hash))));
+      } catch (error) {
+        for (const { reject } of batch) reject(error);
+      }
+    }
+    this.#isRunning = false;
+  }
+
+  /** Those that go together: all of one kind, or one that has to ask somebody. */
+  #take(): Deletion[] {
+    const [first, ...others] = this.#waiting as [Deletion, ...Deletion[]];
+    const isAlike = ({ options }: Deletion) =>
+      options.isHeld === undefined && options.partsOnly === first.options.partsOnly;
+    const batch = [first, ...(isAlike(first) ? others.filter(isAlike) : [])];
+    this.#waiting = this.#waiting.filter((deletion) => !batch.includes(deletion));
+    return batch;
+  }
+
+  /** Returns what was there, by `hashKey`. */
+  async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
+    const { order, removals } = this.#parts;
+    const { partsOnly = false, isHeld } = batch[0]!.options;
+    await order.catchUp();
+    const wanted = new Map(batch.flatMap(({ hashes }) => hashes.map((hash) => [hashKey(hash), hash])));
+    const present = [...wanted.values()].filter((hash) => this.#isThere(hash, partsOnly));
+    const deleted = new Set<string>();
+    for (let at = 0; at < present.length; at += limits.bucketDeletedAtOnceCountMax) {
+      const step = present.slice(at, at + limits.bucketDeletedAtOnceCountMax);
+      const removal = await removals.begin({ kind: partsOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
+      const going = step.filter((hash) => removal.has(hash) && this.#isThere(hash, partsOnly) && !isHeld?.(hash));
+      for (const hash of await this.#end(removal, going)) deleted.add(hashKey(hash));
+    }
+    return deleted;
+  }
+
+  /** Returns what was deleted. */
+  async #end(removal: OpenRemoval, going: readonly BlobHash[]): Promise<BlobHash[]> {
+    const { order, garbage, ownObjectOf } = this.#parts;
+    /** By `hashKey`. If one is not found, it is when its session is over. */
+    const own = new Map<string, string>();
+    for (const hash of going) {
+      const object = await ownObjectOf(hash).catch(() => undefined);
+      if (object !== undefined) own.set(hashKey(hash), object);
+    }
+    const deleted = await removal.end(going);
+    const objects = deleted.flatMap((hash) => own.get(hashKey(hash)) ?? []);
+    garbage.add(objects, order.applied);
+    return deleted;
+  }
+
+  #isThere(hash: BlobHash, partsOnly: boolean): boolean {
+    const row = unlessNote(this.#parts.rows.catalog.find(hash));
+    return row !== undefined && (!partsOnly || row.part === true);
+  }
+
+  /** Has blobs count as missing for everybody who would rely on them, on all nodes, until `end`. Leaves out what the cause is not about. */
+  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs> {
+    const { order, rows } = this.#parts;
+    await order.catchUp();
+    const isOrdered = cause === 'ordered';
+    const mayGo = (hash: BlobHash) => {
+      const row = unlessNote(rows.catalog.find(hash));
+      // Parts go because nothing needs them, and others because nobody uses them.
+      return row !== undefined && (isOrdered || (row.part === true) === (cause === 'unneeded'));
+    };
+    const present = blobs.filter(mayGo);
+    if (present.length === 0) return { blobs: [], end: async () => ({ deleted: [], spared: [] }) };
+    const wereThere = new Set(present.map(hashKey));
+    const removal = await this.#parts.removals.begin(termsOf(cause), present);
+    return {
+      // Who has ordered it is told of each blob that somebody is storing.
+      blobs: present.filter((hash) => isOrdered || removal.has(hash)),
+      end: async (unneeded) => {
+        const going = unneeded.filter((hash) => removal.has(hash) && mayGo(hash));
+        const deleted = await this.#end(removal, going);
+        const gone = new Set(deleted.map(hashKey));
+        const isSpared = (key: string) => wereThere.has(key) && !gone.has(key);
+        return { deleted, spared: unneeded.filter((hash) => isSpared(hashKey(hash))) };
+      },
+    };
+  }
+}
+
+function termsOf(cause: DeletionCause): RemovalTerms {
+  if (typeof cause === 'object') return { kind: 'unused', unusedSeconds: Math.max(0, cause.unusedSeconds) };
+  return { kind: cause === 'ordered' ? 'ordered' : 'parts', unusedSeconds: 0 };
+}

@@ -1,0 +1,105 @@
+// The generation of the metadata, which the bucket remembers (docs/FORMATS.md, "Generations"). The metadata records each new generation
+// first, and the bucket gets an object of that name afterwards. So the bucket never has a generation that its own metadata does not
+// know. Metadata that was restored, wiped or copied meets generations that it has never recorded.
+
+import { limits } from '../../../base/limits.js';
+import { type Random, uniqueName } from '../../../base/random.js';
+import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import { keyText, textKey, unchanged } from '../../../meta/keys.js';
+import type { Compare, KvStore } from '../../../meta/kv.js';
+import { generationKey, timedOutKey } from './commit-log-rows.js';
+
+const folder = 'generation/';
+const probeSuffix = '.probe';
+/** Some object stores keep no empty objects. */
+const content = [textKey('\n')];
+
+const numberOf = (name: string) => Number.parseInt(name.slice(folder.length), 10);
+
+export interface GenerationsParts {
+  readonly kv: Pick<KvStore, 'get' | 'txn'>;
+  readonly objects: Pick<ObjectStore, 'get' | 'list' | 'put' | 'delete'>;
+  readonly random: Random;
+  readonly signal: AbortSignal;
+}
+
+/** The metadata and the bucket, compared at one time. All names are those of objects. */
+export interface Comparison {
+  /** The recent generations of the metadata, the newest last. */
+  readonly recorded: readonly string[];
+  /** The generations and probes in the bucket. */
+  readonly listed: readonly string[];
+  /** Generations in the bucket that this metadata has never had. */
+  readonly foreign: readonly string[];
+  /** Holds until the metadata records another generation. */
+  readonly isUnchanged: Compare;
+}
+
+export class Generations {
+  readonly #parts: GenerationsParts;
+
+  constructor(parts: GenerationsParts) {
+    this.#parts = parts;
+  }
+
+  async compare(): Promise<Comparison> {
+    const { kv, objects } = this.#parts;
+    const listed: string[] = [];
+    for await (const { name } of objects.list(folder)) listed.push(name);
+    // Read after the listing, so that it has every generation that another server of this deployment has stored.
+    const row = await kv.get(generationKey);
+    const recorded = row === undefined ? [] : keyText(row.value).split('\n');
+    const oldest = recorded.length === 0 ? 0 : numberOf(recorded[0]!);
+    const foreign = listed.filter(
+      (name) => !name.endsWith(probeSuffix) && numberOf(name) >= oldest && !recorded.includes(name),
+    );
+    return { recorded, listed, foreign, isUnchanged: unchanged(generationKey, row) };
+  }
+
+  /** Whether the bucket has this generation, and no probe for it. Costs less than a listing. */
+  async isQuiet(name: string): Promise<boolean> {
+    const { objects, signal } = this.#parts;
+    const read = (object: string) => objects.get(object, undefined, { signal });
+    return (await read(name)) !== undefined && (await read(name + probeSuffix)) === undefined;
+  }
+
+  /** Asks every running server with one of these generations to begin a new one, and so to show that it is there. */
+  async probe({ recorded, foreign }: Comparison): Promise<void> {
+    for (const name of [...recorded.slice(-1), ...foreign]) await this.store(name + probeSuffix);
+  }
+
+  /**
+   * Has the metadata record a generation after all others, which takes the place of the foreign ones. The caller must `store` it.
+   * Undefined if another server has recorded one since the comparison.
+   */
+  async record({ recorded, listed, foreign, isUnchanged }: Comparison): Promise<string | undefined> {
+    const { kv, objects, random } = this.#parts;
+    const obsolete = listed.filter((name) => recorded.length > 0 && numberOf(name) < numberOf(recorded.at(-1)!));
+    if (obsolete.length > 0) await objects.delete(obsolete);
+    const number = 1 + Math.max(0, ...[...recorded, ...foreign].map(numberOf));
+    const name = `${folder}${number}-${uniqueName(random).slice(0, 16)}`;
+    const kept = foreign.length > 0 ? [] : recorded.slice(1 - limits.bucketGenerationsCountMax);
+    const { succeeded } = await kv.txn({
+      compares: [isUnchanged],
+      success: [
+        { kind: 'put', key: generationKey, value: textKey([...kept, name].join('\n')) },
+        { kind: 'delete', range: { start: timedOutKey } },
+      ],
+    });
+    return succeeded ? name : undefined;
+  }
+
+  store(name: string): Promise<void> {
+    const { objects, signal } = this.#parts;
+    return objects.put(name, content, { signal });
+  }
+}
+
+export function isProbed({ recorded, listed }: Comparison): boolean {
+  return listed.includes(recorded.at(-1) + probeSuffix);
+}
+
+/** The newest generation of the metadata, if the bucket does not have it yet. */
+export function findUnstored({ recorded, listed }: Comparison): string | undefined {
+  return recorded.slice(-1).find((name) => !listed.includes(name));
+}

@@ -1,0 +1,28 @@
+// Reads one record out of the bytes of a whole object.
+
+import { verifyBlocks } from '../../../lib/log/block-checksums.js';
+import {
+  decodeRecordHeader,
+  headIsValid,
+  type NewRecord,
+  recordHeadBytes,
+  recordHeaderBytes,
+} from '../../../lib/log/record.js';
+import { objectChecksum } from './log-object.js';
+
+/** A view of the bytes; undefined if the record is damaged, or there is none at the offset. */
+export function recordIn(bytes: Uint8Array, offset: number, object: string): NewRecord | undefined {
+  const header = decodeRecordHeader(bytes, offset);
+  if (header === undefined) return undefined;
+  const { type, version, metaBytes, payloadBytes } = header;
+  const payloadAt = offset + recordHeadBytes(metaBytes, payloadBytes);
+  if (!headIsValid(bytes.subarray(offset, payloadAt), objectChecksum(object), offset)) return undefined;
+  const tableAt = offset + recordHeaderBytes + metaBytes;
+  const payload = bytes.subarray(payloadAt, payloadAt + payloadBytes);
+  try {
+    verifyBlocks(payload, bytes.subarray(tableAt, payloadAt), object, payloadBytes);
+  } catch {
+    return undefined;
+  }
+  return { type, version, meta: bytes.subarray(offset + recordHeaderBytes, tableAt), payload };
+}

@@ -1,0 +1,218 @@
+// Keeps metadata that is not the bucket's current one from deleting objects. A session is in one of three states:
+//   - unverified: it serves clients, and deletes no object. Sessions in its metadata that stay silent may have crashed, or may be running
+//     on the metadata that this one was copied from. So it stores a probe, which such servers respond to with a new generation;
+//   - current: it begins a new generation at its start, soon after it has written, in response to a probe, and before it deletes objects;
+//   - superseded: the bucket has a generation that the metadata does not know. It serves reads only, until a rebuild takes the bucket over.
+
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { type Clock, sleep } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { KvStore } from '../../../meta/kv.js';
+import type { StoreReport } from '../../cas/store-report.js';
+import { differenceKey, encodeDifference, timedOutKey } from '../format/commit-log-rows.js';
+import { type Comparison, findUnstored, Generations, type GenerationsParts, isProbed } from '../format/generations.js';
+import type { SharedOrder } from './commit-log.js';
+import type { Heartbeat } from './heartbeat.js';
+
+export interface GenerationFenceParts extends GenerationsParts {
+  readonly kv: Pick<KvStore, 'get' | 'txn'>;
+  readonly order: Pick<SharedOrder, 'sessions' | 'isLive' | 'difference'>;
+  readonly heartbeat: Pick<Heartbeat, 'hears'>;
+  readonly session: string;
+  readonly clock: Clock;
+  readonly report: StoreReport;
+  /** How many commits this session has begun. */
+  readonly commitsCount: () => number;
+  /** Compares all objects with the metadata, and records the difference. */
+  readonly compareObjects: () => Promise<unknown>;
+  /** The caller protects the bucket in another way. The session is then always current, and has no generations. */
+  readonly isOff: boolean;
+}
+
+const supersededMessage =
+  'this metadata is older than the bucket, or is a copy of the metadata that uses it, so the server is read-only: ' +
+  'if the metadata was restored and no other deployment uses the bucket, run `cairn rebuild` with the flags of a server';
+
+export class GenerationFence {
+  readonly #parts: GenerationFenceParts;
+  readonly #generations: Generations;
+  #isVerified: boolean;
+  #isSuperseded = false;
+  /** The newest generation of the metadata at the last comparison. */
+  #newest: string | undefined;
+  /** `commitsCount` when this session last began a generation on its own account; -1 before its first. */
+  #commitsCount = -1;
+
+  constructor(parts: GenerationFenceParts) {
+    this.#parts = parts;
+    this.#generations = new Generations(parts);
+    this.#isVerified = parts.isOff;
+  }
+
+  get isSuperseded(): boolean {
+    return this.#isSuperseded;
+  }
+
+  get isCurrent(): boolean {
+    return this.#isVerified && !this.#isSuperseded;
+  }
+
+  /** As far as this session knows, the metadata names all that the bucket has. */
+  get isTrusted(): boolean {
+    return this.isCurrent && this.#parts.order.difference.forgotten === 0;
+  }
+
+  /** To be called before the session serves anything. */
+  async open(): Promise<void> {
+    if (this.#parts.isOff) return;
+    await this.#compare();
+    this.#isVerified = !this.#isSuperseded && this.#others().length === 0 && !(await this.#hasTimedOut());
+  }
+
+  /** Verifies the session, and responds to probes until the signal is raised. Never rejects. */
+  async run(): Promise<void> {
+    const { clock, signal, report, isOff } = this.#parts;
+    while (!isOff && !signal.aborted) {
+      await this.#step().catch((err: unknown) => {
+        if (!signal.aborted) report('warn', 'the generation of the bucket could not be checked', { err });
+      });
+      await sleep(clock, this.isCurrent ? limits.bucketProbePollMilliseconds : limits.bucketBeatMilliseconds, signal);
+    }
+  }
+
+  async #step(): Promise<void> {
+    if (this.#isSuperseded) await this.#compare();
+    if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
+    if (!this.isCurrent) return;
+    // Without a later generation, a last commit that restored metadata has forgotten would look like one that was never acknowledged.
+    const commitsCount = this.#parts.commitsCount();
+    const hasWritten = commitsCount !== this.#commitsCount;
+    if (!hasWritten && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
+    const found = await this.#compare();
+    if (this.#isSuperseded) return;
+    const isDue = hasWritten || isProbed(found) || found.recorded.length === 0;
+    const name = findUnstored(found) ?? (isDue ? await this.#generations.record(found) : undefined);
+    if (name !== undefined) await this.#generations.store(name);
+    this.#newest = name ?? this.#newest;
+    this.#commitsCount = commitsCount;
+  }
+
+  async #verify(): Promise<void> {
+    const before = await this.#compare();
+    if (this.#isSuperseded) return;
+    const wasSilent = await this.#awaitResponses(before, () => this.#isSuperseded);
+    await this.#compare();
+    if (this.#isSuperseded) return;
+    // A snapshot that is newer than the last generation shows only in the names of the objects that were written after it.
+    if (wasSilent) await this.#parts.compareObjects();
+    this.#isVerified = true;
+  }
+
+  /** Probes, and waits until servers on other metadata would have responded. Returns false if there can be none. */
+  async #awaitResponses(before: Comparison, isAnswered: () => boolean, canceled?: AbortSignal): Promise<boolean> {
+    const { order, heartbeat, clock, signal } = this.#parts;
+    const others = this.#others();
+    const isInDoubt = async () => before.foreign.length > 0 || (await this.#hasTimedOut());
+    if (others.length === 0 && !(await isInDoubt())) return false;
+    await this.#generations.probe(before);
+    const probedAt = clock.monotonic();
+    let comparedAt = probedAt;
+    const waitWhile = async (isWaiting: () => boolean) => {
+      while (isWaiting() && !isAnswered()) {
+        await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
+        refuseWhenCanceled(canceled);
+        if (signal.aborted) throw new CairnError('unavailable', 'the session of this node has ended: try again');
+        if (clock.monotonic() - comparedAt < limits.bucketBeatMilliseconds) continue;
+        await this.#compare();
+        comparedAt = clock.monotonic();
+      }
+    };
+    await waitWhile(() => others.some((other) => order.isLive(other) && !heartbeat.hears(other)));
+    if (!(await isInDoubt())) return false;
+    await waitWhile(() => clock.monotonic() - probedAt < limits.bucketProbeResponseMilliseconds);
+    return true;
+  }
+
+  #others(): string[] {
+    const { order, session } = this.#parts;
+    return order.sessions.filter((other) => other !== session);
+  }
+
+  async #hasTimedOut(): Promise<boolean> {
+    return (await this.#parts.kv.get(timedOutKey)) !== undefined;
+  }
+
+  async #compare(): Promise<Comparison> {
+    const { kv, order, report } = this.#parts;
+    const found = await this.#generations.compare();
+    const { recorded, foreign, isUnchanged } = found;
+    if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
+    this.#isSuperseded = foreign.length > 0;
+    this.#newest = recorded.at(-1);
+    if (this.#isSuperseded && order.difference.forgotten === 0) {
+      // All servers report this, also those of releases without generations.
+      const value = encodeDifference({ ...order.difference, forgotten: foreign.length });
+      await kv.txn({ compares: [isUnchanged], success: [{ kind: 'put', key: differenceKey, value }] });
+    }
+    return found;
+  }
+
+  /** Fails with `unavailable` if the session is superseded. */
+  refuseSuperseded(): void {
+    if (this.#isSuperseded) throw new CairnError('unavailable', supersededMessage);
+  }
+
+  /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
+  async untilCurrent(): Promise<void> {
+    const { clock, signal } = this.#parts;
+    const end = clock.monotonic() + limits.bucketLeavingPatienceMilliseconds;
+    while (!this.isCurrent) {
+      this.refuseSuperseded();
+      if (signal.aborted || clock.monotonic() >= end) {
+        throw new CairnError('unavailable', 'this node has not verified yet that its metadata is current: try again');
+      }
+      await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
+    }
+  }
+
+  /** Whether objects may be deleted that the caller has chosen before the call. Older copies of the metadata are superseded then. */
+  async confirmDeletion(): Promise<boolean> {
+    if (!this.isTrusted || this.#parts.isOff) return this.isTrusted;
+    const found = await this.#compare();
+    if (this.#isSuperseded) return false;
+    const name = findUnstored(found) ?? (await this.#generations.record(found));
+    if (name === undefined) return false;
+    // A full bucket refuses it until something is deleted. `run` stores it then.
+    await this.#generations.store(name).catch(() => {});
+    // Of two deployments that begin a generation at the same time, at least one sees the other's.
+    await this.#compare();
+    return this.isTrusted;
+  }
+
+  /** For a rebuild. Fails with `failed_precondition` if servers with other metadata are using the bucket. */
+  async refuseOtherDeployment(signal: AbortSignal | undefined): Promise<void> {
+    if (this.#parts.isOff) return;
+    const before = await this.#compare();
+    await this.#awaitResponses(before, () => false, signal);
+    if ((await this.#compare()).foreign.every((name) => before.foreign.includes(name))) return;
+    throw new CairnError(
+      'failed_precondition',
+      'servers with other metadata are using this bucket, and a rebuild would delete objects that they need: ' +
+        'stop them first, or give this deployment its own copy of the bucket',
+    );
+  }
+
+  /** At the end of a rebuild: makes this metadata the current one, and supersedes all others. */
+  async takeOver(): Promise<void> {
+    if (this.#parts.isOff) return;
+    const mustNotice = this.#isSuperseded && this.#others().length > 0;
+    let name: string | undefined;
+    while (name === undefined) name = await this.#generations.record(await this.#generations.compare());
+    await this.#generations.store(name);
+    await this.#compare();
+    this.#isVerified = true;
+    // The running servers accept writes again by the time the rebuild ends.
+    if (mustNotice) await sleep(this.#parts.clock, 2 * limits.bucketBeatMilliseconds, this.#parts.signal);
+  }
+}

@@ -1,0 +1,196 @@
+// Keeps a session alive, and ends those of others that are silent for long, each by its own clock. A node that cannot tell the others
+// that it is alive must stop to promise anything before they give it up: `isValid` says how long it may go on.
+// Each heartbeat also ends the session if the metadata has gone back behind what this node knows.
+
+import { type Clock, sleep } from '../../../base/clock.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { prefixRange, present, textKey } from '../../../meta/keys.js';
+import type { KvStore, Operation } from '../../../meta/kv.js';
+import {
+  beatKey,
+  beatPrefix,
+  consentsPrefix,
+  decodeNumber,
+  encodeNumber,
+  headKey,
+  lastChangeKey,
+  nameBehind,
+  removalsPrefix,
+  sessionKey,
+  timedOutKey,
+} from '../format/commit-log-rows.js';
+
+export interface HeartbeatParts {
+  readonly kv: Pick<KvStore, 'txn' | 'range'>;
+  readonly clock: Clock;
+  readonly session: string;
+  /** The earliest revision whose objects this node may still read. */
+  readonly reading: () => number;
+  /** The latest revision that this node has applied. */
+  readonly applied: () => number;
+  /** The number of the last change of this session that the metadata has confirmed. */
+  readonly confirmedChange: () => number;
+  readonly onOver: (reason: unknown) => void;
+}
+
+interface Heard {
+  readonly revision: number;
+  readonly at: number;
+  /** It has said something since this node listens. */
+  readonly isAlive: boolean;
+}
+
+/** What removes a session, with the removals that it has begun. */
+export function endOfSession(session: string): Operation[] {
+  const all = (prefix: string): Operation => ({ kind: 'delete', range: prefixRange(textKey(prefix)) });
+  return [
+    { kind: 'delete', range: { start: sessionKey(session) } },
+    { kind: 'delete', range: { start: beatKey(session) } },
+    ...[removalsPrefix(session), consentsPrefix(session)].map(all),
+    // Nobody may answer for the session's blobs before knowing of its end.
+    { kind: 'put', key: headKey, value: textKey(session) },
+  ];
+}
+
+export class Heartbeat {
+  readonly #parts: HeartbeatParts;
+  readonly #stopping = new AbortController();
+  readonly #heard = new Map<string, Heard>();
+  #validUntil: number;
+  /** The revision of the last message that the metadata has confirmed. */
+  #confirmed = 0;
+  #running: Promise<void> | undefined;
+  #beating: Promise<void> | undefined;
+  #isFull = false;
+  /** Why the session is over, once a heartbeat has found that out. */
+  #over: CairnError | undefined;
+
+  /** `begunAt`: when the session was begun, at the latest, by the monotonic clock. */
+  constructor(parts: HeartbeatParts, begunAt: number) {
+    this.#parts = parts;
+    this.#validUntil = begunAt + limits.bucketLeaseMilliseconds;
+  }
+
+  /** The others do not take this node for dead yet, and wait for its consent before anything is deleted. */
+  get isValid(): boolean {
+    return this.#parts.clock.monotonic() < this.#validUntil;
+  }
+
+  /** The metadata has refused the last heartbeat for lack of space. It still serves reads. */
+  get isMetadataFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** Tries briefly to renew an expired lease. Returns whether the lease is valid. Fails with `unavailable` if the session is over. */
+  async tryToRenew(): Promise<boolean> {
+    if (this.isValid) return true;
+    const done = new AbortController();
+    const late = sleep(this.#parts.clock, limits.bucketRenewalMilliseconds, done.signal);
+    const renew = async () => {
+      // A heartbeat that was already in flight may be too old.
+      while (!this.isValid && !done.signal.aborted) await this.beat();
+    };
+    await Promise.race([renew().catch(() => {}), late]);
+    done.abort();
+    if (this.#over !== undefined) throw this.#over;
+    return this.isValid;
+  }
+
+  /** Whether the other session has given a sign of life since this node listens. One that was killed gives none until it is ended. */
+  hears(session: string): boolean {
+    return this.#heard.get(session)?.isAlive === true;
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    await this.#running;
+  }
+
+  /** Tells the others at once. Callers share a message that is on its way. Fails as the metadata does. */
+  beat(): Promise<void> {
+    this.#beating ??= this.#beat()
+      .catch((error: unknown) => {
+        this.#isFull = errorCode(error) === 'no_space';
+        throw error;
+      })
+      .finally(() => {
+        this.#beating = undefined;
+      });
+    return this.#beating;
+  }
+
+  async #beat(): Promise<void> {
+    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.#parts;
+    const sentAt = clock.monotonic();
+    const [knownRevision, knownChange] = [applied(), confirmedChange()];
+    const key = beatKey(session);
+    const { succeeded, revision, results } = await kv.txn({
+      compares: [present(sessionKey(session))],
+      success: [
+        { kind: 'range', range: { start: key } },
+        { kind: 'range', range: { start: lastChangeKey(session) } },
+        { kind: 'put', key, value: encodeNumber(reading()) },
+      ],
+    });
+    const [lastBeat, lastChange] = results.map((result) => (result.kind === 'range' ? result.items[0] : undefined));
+    // A snapshot may have the last heartbeat, and lack the changes that this session or another has made after it.
+    const isForgotten =
+      succeeded &&
+      ((lastBeat?.revision ?? 0) < this.#confirmed ||
+        (lastChange === undefined ? 0 : decodeNumber(lastChange.value)) < knownChange ||
+        revision <= knownRevision);
+    if (!succeeded || isForgotten) {
+      const why = isForgotten
+        ? 'the metadata has gone back to an older state'
+        : 'the other nodes took this one for dead: try again';
+      const over = new CairnError('unavailable', why);
+      this.#over = over;
+      onOver(over);
+      throw over;
+    }
+    this.#confirmed = revision;
+    this.#isFull = false;
+    this.#validUntil = sentAt + limits.bucketLeaseMilliseconds;
+  }
+
+  /** Never rejects. */
+  async #run(): Promise<void> {
+    const { clock } = this.#parts;
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      try {
+        await this.beat();
+        await this.#endSilent();
+      } catch {
+        // The others could not say anything either.
+        this.#heard.clear();
+      }
+      await sleep(clock, limits.bucketBeatMilliseconds, signal);
+    }
+  }
+
+  async #endSilent(): Promise<void> {
+    const { kv, clock, session: self } = this.#parts;
+    const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
+    const now = clock.monotonic();
+    const alive = new Set<string>();
+    for (const { key, revision } of items) {
+      const session = nameBehind(beatPrefix, key);
+      alive.add(session);
+      const heard = this.#heard.get(session);
+      if (heard?.revision !== revision) {
+        this.#heard.set(session, { revision, at: now, isAlive: heard !== undefined });
+      } else if (session !== self && now - heard.at > limits.bucketSilenceMilliseconds) {
+        const isSilent = { key, target: 'revision', is: '=', value: revision } as const;
+        const timedOut = { kind: 'put', key: timedOutKey, value: textKey(session) } as const;
+        await kv.txn({ compares: [isSilent], success: [...endOfSession(session), timedOut] });
+      }
+    }
+    for (const session of this.#heard.keys()) if (!alive.has(session)) this.#heard.delete(session);
+  }
+}

@@ -1,0 +1,153 @@
+// Reads all blobs of a bucket again when somebody asks for it, past the cache, and checks them against their checksums and hashes. It
+// goes through the objects one by one, since small blobs share them. What is damaged counts as missing from then on, on all nodes.
+// A blob that was marked as damaged and is whole again, as after its object was undeleted, is stored again from those bytes.
+
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { formatHash, hashesEqual, toDigest } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
+import type { ObjectStore } from '../../../lib/object-store/object-store.js';
+import type { BlobRow } from '../../cas/rows/blob-table.js';
+import type { Scrubbed, ScrubOptions } from '../../cas/scrub/scrubber.js';
+import { decodeOwnObject } from '../format/large-object.js';
+import { Contents } from '../format/log-object.js';
+import { recordIn } from '../format/record-in.js';
+import type { LogObject, ObjectRows } from '../log/object-rows.js';
+import type { OpenReads } from '../log/open-reads.js';
+
+export interface ObjectScrubberParts {
+  readonly objects: Pick<ObjectStore, 'get'>;
+  readonly rows: ObjectRows;
+  readonly reads: OpenReads;
+  /** Has the copy at this place count as missing. Returns `unavailable` if the session is over, so that nobody knows. */
+  readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
+  /** Undefined for a check that changes nothing. */
+  readonly storeAgain?: BlobStore['write'] | undefined;
+}
+
+export class ObjectScrubber {
+  readonly #parts: ObjectScrubberParts;
+
+  constructor(parts: ObjectScrubberParts) {
+    this.#parts = parts;
+  }
+
+  /** Fails with `canceled` when the signal is raised. What is damaged counts as missing when this resolves. */
+  async scrub({ signal, onProgress = () => {} }: ScrubOptions): Promise<Scrubbed> {
+    let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
+    const release = this.#parts.reads.begin();
+    try {
+      for (const object of [...this.#parts.rows.objects()]) {
+        refuseWhenCanceled(signal);
+        for await (const { size, isDamaged } of this.#checkObject(object)) {
+          refuseWhenCanceled(signal);
+          const { blobs, bytes, damaged } = total;
+          total = { ...total, blobs: blobs + 1, bytes: bytes + size, damaged: damaged + Number(isDamaged) };
+          onProgress(total);
+        }
+      }
+      return total;
+    } finally {
+      release();
+    }
+  }
+
+  /** One answer for each blob whose row points into the object. */
+  async *#checkObject(object: LogObject): AsyncGenerator<{ readonly size: number; readonly isDamaged: boolean }> {
+    const { objects, rows, damaged } = this.#parts;
+    const errors: Promise<CairnError>[] = [];
+    const bytes = await objects.get(object.name);
+    const contents = bytes && readContents(object.name, bytes);
+    for (const { hash, row } of contents === undefined ? this.#rowsInto(object) : entriesOf(contents, object, rows)) {
+      if (row.damaged) {
+        if (contents && (await this.#recover(object, bytes!, hash, row))) yield { size: row.size, isDamaged: false };
+        continue;
+      }
+      const failure = contents && (await this.#findDamage(object, bytes!, hash, row));
+      const error =
+        contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;
+      if (error !== undefined) {
+        const told = damaged(hash, row, error);
+        told.catch(() => {});
+        errors.push(told);
+      }
+      yield { size: row.size, isDamaged: error !== undefined };
+    }
+    for (const error of await Promise.all(errors)) if (errorCode(error) === 'unavailable') throw error;
+  }
+
+  /** Returns whether the blob was whole, and counts as present again. */
+  async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
+    const { rows, storeAgain } = this.#parts;
+    if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
+    const record = recordIn(bytes, row.offset, object.name)!;
+    const pieces = row.large ? this.#readOwn(decodeOwnObject(record)) : [record.payload];
+    async function* source() {
+      yield* pieces;
+      if (!rows.isAt(hash, row)) throw new CairnError('conflict', 'the blob was deleted or stored again meanwhile');
+    }
+    try {
+      await storeAgain(source(), { expect: toDigest(hash, row.size), part: row.part });
+      return true;
+    } catch (error) {
+      if (['conflict', 'digest_mismatch'].includes(errorCode(error))) return false;
+      throw error;
+    }
+  }
+
+  /** Where the object itself does not tell. */
+  *#rowsInto({ number }: LogObject): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
+    const found: { readonly hash: BlobHash; readonly row: BlobRow }[] = [];
+    this.#parts.rows.catalog.table.forEach((hash, row) => {
+      if (row.segment === number) found.push({ hash, row });
+    });
+    yield* found;
+  }
+
+  async #findDamage(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<unknown> {
+    const record = recordIn(bytes, row.offset, object.name);
+    if (record === undefined) return new CairnError('corrupt', `${object.name} is damaged at ${row.offset}`);
+    const actual = row.large ? await this.#hashOwn(decodeOwnObject(record)) : digestBlob(record.payload).hash;
+    if (hashesEqual(actual, hash)) return undefined;
+    return new CairnError('corrupt', `${formatHash(hash)} has other bytes in the bucket`);
+  }
+
+  async #hashOwn(own: ReturnType<typeof decodeOwnObject>): Promise<BlobHash> {
+    const hasher = createHasher();
+    for await (const bytes of this.#readOwn(own)) hasher.update(bytes);
+    return hasher.digest().hash;
+  }
+
+  /** Ends early if the object is shorter than the blob, or gone. */
+  async *#readOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): AsyncGenerator<Uint8Array> {
+    for (let start = 0; start < size; start += limits.bucketScrubBytesAtOnce) {
+      const end = Math.min(size, start + limits.bucketScrubBytesAtOnce);
+      const bytes = await this.#parts.objects.get(object, { start, end });
+      if (bytes?.length !== end - start) return;
+      yield bytes;
+    }
+  }
+}
+
+function readContents(name: string, bytes: Uint8Array): Contents | undefined {
+  try {
+    return new Contents(name, bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+function* entriesOf(
+  contents: Contents,
+  { number }: LogObject,
+  { catalog }: ObjectRows,
+): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
+  for (const entry of contents.entries()) {
+    if (entry.kind !== 'packed' && entry.kind !== 'own') continue;
+    const row = catalog.find(entry.hash);
+    if (row?.segment === number && row.offset === entry.offset) yield { hash: entry.hash, row };
+  }
+}

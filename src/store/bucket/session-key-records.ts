@@ -1,0 +1,106 @@
+// The notes of a bucket during one session. A note is a record in an object of the log, as a small blob is, and the order of the log says
+// which one under a key was written last.
+
+import { allDone } from '../../base/async/all-done.js';
+import type { BlobHash } from '../../base/digest.js';
+import { assert, errorCode } from '../../base/errors.js';
+import { type ListedNote, type Note, type NoteStore, writeMissing } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import { RecentNotes } from '../cas/key-records/recent-key-records.js';
+import { noteRecord } from '../cas/rows/blob-records.js';
+import type { CommitQueue } from '../cas/writes/commit-queue.js';
+import type { SharedOrder } from './log/commit-log.js';
+import type { CommitWriter } from './log/commit-writer.js';
+import type { ObjectRows } from './log/object-rows.js';
+import type { SessionStore } from './session-store.js';
+
+export interface SessionNotesParts {
+  readonly order: Pick<SharedOrder, 'catchUp'>;
+  readonly rows: ObjectRows;
+  readonly store: Pick<SessionStore, 'openNote' | 'catchUp'>;
+  readonly writer: Pick<CommitWriter, 'append' | 'waitForRoom'>;
+  /** Is told of every note that appears, and has writers of one key wait for each other. */
+  readonly commits: CommitQueue;
+}
+
+export class SessionNotes implements NoteStore {
+  readonly #parts: SessionNotesParts;
+  readonly #recent = new RecentNotes();
+
+  constructor(parts: SessionNotesParts) {
+    this.#parts = parts;
+  }
+
+  get count(): number {
+    return this.#parts.rows.catalog.usage.notes;
+  }
+
+  async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    const { store, rows } = this.#parts;
+    const isThere = (key: BlobHash) => {
+      const row = rows.catalog.find(key);
+      return row?.note === true && !row.damaged;
+    };
+    if (!keys.every(isThere)) await store.catchUp();
+    const notes: (Uint8Array | undefined)[] = [];
+    const countMax = limits.bucketNotesAtOnceCountMax;
+    for (let at = 0; at < keys.length; at += countMax) {
+      const some = keys.slice(at, at + countMax).map((key) => (isThere(key) ? this.#readOne(key) : undefined));
+      notes.push(...(await Promise.all(some)));
+    }
+    return notes;
+  }
+
+  async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
+    const { rows, store } = this.#parts;
+    const row = rows.catalog.find(key)!;
+    const known = this.#recent.get(key, row);
+    if (known !== undefined) return known;
+    try {
+      const handle = await store.openNote(key);
+      if (handle === undefined) return undefined;
+      const bytes = await handle.read({ start: 0, end: handle.digest.size }).finally(() => handle.close());
+      if (rows.isAt(key, row)) this.#recent.set(key, row, bytes);
+      return bytes;
+    } catch (error) {
+      // It counts as missing from now on.
+      if (errorCode(error) !== 'corrupt') throw error;
+      return undefined;
+    }
+  }
+
+  async write(notes: readonly Note[]): Promise<void> {
+    const { writer, commits } = this.#parts;
+    const append = async ({ key, bytes }: Note) => {
+      assert(bytes.length <= limits.noteBytesMax, 'a note is short');
+      await writer.waitForRoom();
+      const entry = { kind: 'note', hash: key, size: bytes.length, part: undefined } as const;
+      await writer.append({ entry, record: noteRecord(key, bytes) });
+    };
+    await allDone(
+      notes.map((note) =>
+        commits.run(
+          note.key,
+          () => false,
+          () => append(note),
+        ),
+      ),
+    );
+  }
+
+  keep(notes: readonly Note[]): Promise<void> {
+    return writeMissing(this, notes);
+  }
+
+  written(key: BlobHash, signal: AbortSignal): Promise<void> {
+    return this.#parts.commits.announced(key, signal);
+  }
+
+  async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]> {
+    const { order, rows } = this.#parts;
+    await order.catchUp();
+    const listed = await rows.catalog.list({ after, limit, notesOnly: true });
+    const bytes = await this.read(listed.map(({ hash }) => hash));
+    return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at] }));
+  }
+}

@@ -1,0 +1,352 @@
+// The blobs of a bucket during one session of this node: from when it joins the others until it leaves them, or they take it for dead.
+// "It is there" is answered from memory, as long as the others still wait for this node's consent before they delete anything. "It is
+// not there" is answered when this node knows everything that was answered before the question, on any node.
+
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash, toDigest } from '../../base/digest.js';
+import { assert, CairnError, errorCode } from '../../base/errors.js';
+import { checkExpected } from '../../base/expected-blob.js';
+import { limits } from '../../base/limits.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { writeEach } from '../../base/write-each.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import { blockCount } from '../../lib/log/block-checksums.js';
+import type { ObjectStore } from '../../lib/object-store/object-store.js';
+import { emptyHandle } from '../cas/files/blob-handles.js';
+import { isEmptyBlob } from '../cas/files/open-blob.js';
+import type { TemporaryFiles } from '../cas/files/temporary-files.js';
+import { packedBlobRecord } from '../cas/rows/blob-records.js';
+import type { BlobRow } from '../cas/rows/blob-table.js';
+import { isHidden } from '../cas/rows/table-slot.js';
+import type { StoreReport } from '../cas/store-report.js';
+import type { CommitQueue } from '../cas/writes/commit-queue.js';
+import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
+import { type Committer, writeSource } from '../cas/writes/write-source.js';
+import { BucketHandle, findOwnObject, isLoss, openPlace } from './blob-reader.js';
+import type { ObjectCache } from './cache/object-cache.js';
+import type { Garbage } from './delete/dead-objects.js';
+import type { Deletions } from './delete/deletions.js';
+import type { Removals } from './delete/two-phase-delete.js';
+import { ownObjectName, ownObjectRecord } from './format/large-object.js';
+import type { LogItem } from './format/log-object.js';
+import type { SharedOrder } from './log/commit-log.js';
+import type { CommitWriter } from './log/commit-writer.js';
+import type { GenerationFence } from './log/generation-fence.js';
+import type { Heartbeat } from './log/heartbeat.js';
+import type { ObjectRows } from './log/object-rows.js';
+import type { OpenReads } from './log/open-reads.js';
+import type { Concerned } from './log/pending-deletes.js';
+
+export interface SessionStoreParts {
+  readonly session: string;
+  readonly objects: ObjectStore;
+  readonly cache: ObjectCache;
+  readonly temporary: TemporaryFiles;
+  readonly order: SharedOrder;
+  readonly rows: ObjectRows;
+  readonly heartbeat: Heartbeat;
+  readonly writer: CommitWriter;
+  readonly removals: Removals;
+  readonly deletions: Deletions;
+  readonly reads: OpenReads;
+  readonly garbage: Garbage;
+  readonly commits: CommitQueue;
+  readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
+  /** Called when an object is found missing. Never rejects. */
+  readonly onLost: () => Promise<void>;
+  readonly report: StoreReport;
+  /** As in `BlobUse`. */
+  readonly want: (hash: BlobHash) => void;
+}
+
+export class SessionStore implements Omit<BlobStore, 'close'> {
+  readonly #parts: SessionStoreParts;
+  readonly #turns = new TurnBudget(limits.writeSliceCountMax);
+  readonly #committer: Committer;
+  #lastObject = 0;
+
+  constructor(parts: SessionStoreParts) {
+    this.#parts = parts;
+    this.#committer = {
+      // Temporary files need not outlive the process.
+      durability: 'memory',
+      commit: (spooled, options) => this.#commit(spooled, options),
+      whenStored: (hash, callback) => this.#whenStored(hash, callback),
+      existed: (digest) => {
+        parts.want(digest.hash);
+        return result(digest, true);
+      },
+    };
+  }
+
+  async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    refuseMoreCopies(1, options);
+    const { rows, heartbeat, fence } = this.#parts;
+    const concerned: Concerned = options.kept || options.held ? 'others' : 'readers';
+    if (concerned === 'others') fence.refuseSuperseded();
+    if (!heartbeat.isValid && concerned === 'readers') await heartbeat.tryToRenew();
+    for (let isCaughtUp = false; ; ) {
+      const waiting = this.#untilReleased(hashes, concerned);
+      if (waiting !== undefined) {
+        await waiting;
+        continue;
+      }
+      const stats = await rows.catalog.stat(hashes, options);
+      for (let i = 0; i < stats.length; i++) if (!stats[i] && isEmptyBlob(hashes[i]!)) stats[i] = { size: 0 };
+      if (isCaughtUp || !stats.includes(undefined)) {
+        // Like `open`, a reader is told of known blobs also while the metadata is away.
+        if (heartbeat.isValid || concerned === 'readers' || (isCaughtUp && heartbeat.isMetadataFull)) return stats;
+      }
+      await this.catchUp();
+      isCaughtUp = true;
+    }
+  }
+
+  /** Like `SharedOrder.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
+  async catchUp(): Promise<void> {
+    const { order, heartbeat } = this.#parts;
+    if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
+      throw new CairnError('unavailable', 'this node cannot reach the metadata');
+    }
+    await order.catchUp();
+  }
+
+  /** Undefined when no removal holds the blobs back. Then the look at their rows must follow in the same step. */
+  #untilReleased(hashes: readonly BlobHash[], from: Concerned): Promise<void> | undefined {
+    const { order, removals } = this.#parts;
+    return order.leaving.holding(hashes, from).length === 0 ? undefined : removals.awaitRelease(hashes, from);
+  }
+
+  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : this.#open(hash, undefined);
+  }
+
+  /** What lies under the key of a note. */
+  openNote(key: BlobHash): Promise<BlobHandle | undefined> {
+    return this.#open(key, true);
+  }
+
+  async #open(hash: BlobHash, note: BlobRow['note']): Promise<BlobHandle | undefined> {
+    const { order, rows } = this.#parts;
+    let suspect: BlobRow | undefined;
+    for (let isCaughtUp = false; ; ) {
+      const waiting = this.#untilReleased([hash], 'readers');
+      if (waiting !== undefined) {
+        await waiting;
+        continue;
+      }
+      const row = rows.catalog.find(hash);
+      if (row === undefined || row.note !== note) {
+        if (isCaughtUp) return undefined;
+        await this.catchUp();
+        isCaughtUp = true;
+        continue;
+      }
+      try {
+        return await this.#openAt(hash, row);
+      } catch (error) {
+        if (!isLoss(error)) throw error;
+        // The blob may have moved, and the object be gone.
+        await order.catchUp();
+        if (!rows.isAt(hash, row)) continue;
+        if (suspect !== undefined && rows.isAt(hash, suspect)) throw await this.damaged(hash, row, error);
+        suspect = row;
+      }
+    }
+  }
+
+  async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
+    const { cache, rows, reads } = this.#parts;
+    const object = rows.object(row.segment);
+    if (object === undefined) throw new CairnError('corrupt', 'the object of a blob is not named any more');
+    const release = reads.begin();
+    try {
+      const place = await openPlace(cache, object, hash, row);
+      return new BucketHandle({ place, cache, release, damaged: (error) => this.damaged(hash, row, error) });
+    } catch (error) {
+      release();
+      if (isLoss(error)) cache.forget(object.name);
+      throw error;
+    }
+  }
+
+  /** Has the copy count as missing, on all nodes. Returns the error for its reader. */
+  async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
+    const { rows, order, writer, fence, onLost, report } = this.#parts;
+    const blob = formatHash(hash);
+    const isThere = () => rows.isAt(hash, row);
+    // If the others have taken this node for dead, they may have deleted what it reads.
+    await order.catchUp();
+    if (order.isOver || (isThere() && !(await order.isUpToDate(row.segment, isThere)))) {
+      return new CairnError('unavailable', `${blob} has to be opened anew`, { cause: err });
+    }
+    // The metadata that is current may have moved the blob.
+    fence.refuseSuperseded();
+    const object = rows.object(row.segment);
+    if (isThere() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
+      report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
+      await writer
+        .append({ entry: { kind: 'damaged', hash, object: object.name, offset: row.offset } })
+        .catch((err: unknown) => report('warn', 'a damaged blob may still be taken for a whole one', { blob, err }));
+      if (errorCode(err) === 'not_found') await onLost();
+    }
+    return new CairnError('corrupt', `${blob} is damaged`, { cause: err });
+  }
+
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    refuseMoreCopies(1, options);
+    if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
+      return writeSource(this.#committer, this.#parts.temporary, source, options);
+    }
+    if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
+    return this.#commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
+  }
+
+  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
+    refuseMoreCopies(1, options);
+    const slices: Promise<(WriteResult | CairnError)[]>[] = [];
+    for (let start = 0; start < blobs.length; ) {
+      let [end, bytes] = [start, 0];
+      while (end < blobs.length && end - start < limits.writeSliceCountMax && bytes < limits.writeSliceBytesMax) {
+        bytes += blobs[end++]!.bytes.length;
+      }
+      await this.#turns.take(end - start);
+      slices.push(writeEach(this, blobs.slice(start, end), options));
+      start = end;
+    }
+    return (await Promise.all(slices)).flat();
+  }
+
+  #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
+    const row = this.#parts.rows.catalog.find(hash);
+    const stopWaiting = this.#parts.commits.whenStored(hash, callback);
+    const isThere = row !== undefined && !isHidden(row, { kept: true });
+    const mayBeTold = this.#parts.heartbeat.isValid && this.#parts.order.leaving.holding([hash], 'others').length === 0;
+    if (isThere && mayBeTold && !this.#parts.fence.isSuperseded) callback(toDigest(hash, row.size));
+    return stopWaiting;
+  }
+
+  async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+    const { digest } = spooled;
+    try {
+      this.#parts.fence.refuseSuperseded();
+      checkExpected(expect, digest);
+      if (digest.size === 0) return result(emptyDigest, true);
+      const itemOf = () => this.#itemOf(spooled, part && this.#parts.rows.staysPart(digest.hash));
+      return result(digest, await this.#store(digest, part, itemOf));
+    } finally {
+      await dropSpooled(this.#parts.temporary, spooled);
+    }
+  }
+
+  /** Returns whether the blob was there before. */
+  async #store(digest: Digest, part: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
+    const { commits, rows, heartbeat, writer, cache, garbage, order } = this.#parts;
+    const { hash } = digest;
+    // After the last wait nothing happens until the blob counts as being stored.
+    for (;;) {
+      const waiting = this.#untilFree(hash);
+      if (waiting !== undefined) {
+        await waiting;
+        continue;
+      }
+      this.#parts.want(hash);
+      const { catalog } = rows;
+      if (!(part ? catalog.hasWhole(hash) : catalog.hasKept(hash))) break;
+      if (heartbeat.isValid) return true;
+      await heartbeat.beat();
+    }
+    commits.tryBegin(hash);
+    try {
+      const item = await itemOf();
+      // Looked for last, since another node may have stored it while this one sent its bytes.
+      const replaced = await findOwnObject(cache, rows, hash);
+      const wasThere = await writer.append(item);
+      if (replaced !== undefined) garbage.add([replaced], order.applied);
+      return wasThere;
+    } finally {
+      commits.end(hash);
+    }
+  }
+
+  /** Undefined when nothing else happens to the blob, and there is room for it. Then whatever is done with it must begin in the same step. */
+  #untilFree(hash: BlobHash): Promise<void> | undefined {
+    const { commits, writer } = this.#parts;
+    return this.#untilReleased([hash], 'others') ?? commits.settled(hash) ?? writer.waitForRoom();
+  }
+
+  /** Appends what the item says of the blob, whatever was known of it. */
+  async takeIn(hash: BlobHash, item: LogItem): Promise<void> {
+    const { commits, writer } = this.#parts;
+    for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
+    commits.tryBegin(hash);
+    try {
+      await writer.append(item);
+    } finally {
+      commits.end(hash);
+    }
+  }
+
+  async #itemOf(spooled: Spooled, part: true | undefined): Promise<LogItem> {
+    const { digest } = spooled;
+    const { hash, size } = digest;
+    if (spooled.kind === 'packed') {
+      return { entry: { kind: 'packed', hash, size, part }, record: packedBlobRecord(hash, spooled.bytes, part) };
+    }
+    const { file, checksums } = spooled;
+    if (size <= limits.sharedObjectBlobBytesMax) {
+      const bytes = new Uint8Array(size);
+      await file.read(bytes, 0);
+      return { entry: { kind: 'packed', hash, size, part }, record: packedBlobRecord(hash, bytes, part) };
+    }
+    assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
+    const { session, objects } = this.#parts;
+    const object = ownObjectName(session, ++this.#lastObject, digest);
+    await objects.putLarge(object, size, async function* (start, end) {
+      for (let at = start; at < end; at += limits.readBytesMax) {
+        const piece = new Uint8Array(Math.min(limits.readBytesMax, end - at));
+        await file.read(piece, at);
+        yield piece;
+      }
+    });
+    return { entry: { kind: 'own', hash, size, part }, record: ownObjectRecord(digest, object, checksums) };
+  }
+
+  delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
+    return this.#parts.deletions.delete(hashes, options);
+  }
+
+  async list(options: ListOptions): Promise<Digest[]> {
+    assert(options.limit > 0, 'a list has room for something');
+    await this.#parts.order.catchUp();
+    return this.#parts.rows.catalog.list(options);
+  }
+
+  async usage(): Promise<StoreUsage> {
+    const { blobs, bytes } = this.#parts.rows.catalog.usage;
+    return { blobs, bytes };
+  }
+
+  /** Whether this node is storing the blob just now. */
+  isStoring(hash: BlobHash): boolean {
+    return this.#parts.commits.settled(hash) !== undefined;
+  }
+}
+
+function result(digest: Digest, existed: boolean): WriteResult {
+  return { digest, existed, durability: 'disk' };
+}

@@ -1,0 +1,236 @@
+// Frees the space of dead records. When too much of a sealed segment is dead, its live records are appended to the
+// log again, the rows are pointed at the copies, and the segment is removed. These records are live:
+//   - a blob record that a row points to;
+//   - a tombstone, as long as an older segment may hold a record of its blob. So it is dropped if its own segment is the
+//     oldest, or if the blob has been stored again. To keep tombstones from piling up, the oldest segment is also compacted
+//     when they have reached a quarter of the bytes of all live blob records;
+//   - a quarantine, as long as the blob's row points to the copy that it names.
+// Whether a record is live is decided in the same step that queues its copy, so no other change of the blob can come between.
+// Damaged blobs are not moved, and their segments stay: if such a blob is being stored again, the copy could follow the new
+// record in the log, and would then replace it.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Quota } from '../../base/quota.js';
+import type { DiskReserve } from '../../lib/log/disk-reserve.js';
+import type { Log } from '../../lib/log/log.js';
+import type { LogPosition, NewRecord, ScannedRecord } from '../../lib/log/record.js';
+import type { SegmentInfo } from '../../lib/log/segment.js';
+import { segmentHeaderAreaBytes } from '../../lib/log/segment-header.js';
+import {
+  decodeBlobRecord,
+  largeBlobRecord,
+  noteRecord,
+  type PlacedBlob,
+  packedBlobRecord,
+  quarantineRecord,
+  quarantineRecordBytes,
+  rowOf,
+  tombstoneRecord,
+  tombstoneRecordBytes,
+} from './rows/blob-records.js';
+import type { Catalog } from './rows/catalog.js';
+import type { CommitQueue } from './writes/commit-queue.js';
+
+/** A segment is worth compacting when more than this part of it is dead. */
+const deadPartMin = 0.5;
+/** Copies may take at most this part of the free space, since other writes need some, too. */
+const copiedRoomPartMax = 0.75;
+/** The oldest segment is compacted for the sake of its tombstones when all tombstones exceed this part of the live blob records. */
+const tombstonePartMax = 0.25;
+
+export interface CompactorParts {
+  readonly log: Log;
+  readonly catalog: Catalog;
+  readonly commits: CommitQueue;
+  readonly reserve: DiskReserve;
+  readonly quota?: Quota | undefined;
+  /** What compacting a segment must free where room is scarce and the segment need not be half dead. */
+  readonly gainBytesMin: number;
+}
+
+export class Compactor {
+  readonly #parts: CompactorParts;
+  /** Segments that cannot be read, or that hold live records beside damage. They are left alone until the next start. */
+  readonly #damaged = new Set<number>();
+  #looked = 0;
+  #stopped = false;
+
+  constructor(parts: CompactorParts) {
+    this.#parts = parts;
+  }
+
+  /** Lets the record under way finish and begins no other. */
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** The most bytes that compacting one segment usually copies. It is worth keeping that much space free. */
+  get copiedBytes(): number {
+    const largest = Math.max(0, ...this.#parts.log.segments().map(({ bytes }) => bytes));
+    return Math.ceil(deadPartMin * largest);
+  }
+
+  /** Whether somebody may be waiting for the room of dead records. */
+  async isRoomScarce(): Promise<boolean> {
+    return this.#parts.quota?.isCrowded === true || (await this.#parts.reserve.room()).isScarce;
+  }
+
+  /** Compacts the segment with the largest dead part, if it is worth it and the disk has room for the copies. Returns its id. */
+  async compactOne(): Promise<number | undefined> {
+    const { log, catalog, reserve } = this.#parts;
+    if (this.#stopped) return undefined;
+    const { freeBytes, allBytes } = await reserve.room();
+    const segment = this.#choose(await this.isRoomScarce(), copiedRoomPartMax * allBytes);
+    if (segment === undefined || this.#stopped) return undefined;
+    if (!segment.sealed) await log.seal();
+    if (catalog.usage.liveBytes(segment.id) > copiedRoomPartMax * freeBytes) await reserve.lend();
+    const isSealed = log.segments().some(({ id, sealed }) => id === segment.id && sealed);
+    return isSealed && (await this.compact(segment.id)) ? segment.id : undefined;
+  }
+
+  #choose(isRoomScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
+    const { log, catalog, gainBytesMin } = this.#parts;
+    const { usage } = catalog;
+    const segments = log.segments();
+    const live = ({ id }: SegmentInfo) => usage.liveBytes(id);
+    const dead = (segment: SegmentInfo) => 1 - live(segment) / segment.bytes;
+    const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
+    const sealed = possible.filter(({ sealed }) => sealed);
+    // When room is scarce, small gains count as well, and the segment in use may be compacted, too.
+    const worthwhile = isRoomScarce
+      ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
+      : sealed;
+    const best = worthwhile.reduce<SegmentInfo | undefined>(
+      (best, candidate) => (best === undefined || dead(candidate) > dead(best) ? candidate : best),
+      undefined,
+    );
+    if (best !== undefined && (isRoomScarce || dead(best) > deadPartMin)) return best;
+    const tooManyTombstones = usage.tombstoneBytes > tombstonePartMax * usage.totalBlobBytes;
+    // Tombstones are dropped only from the oldest segment; compacting another one would just move them.
+    return tooManyTombstones && sealed[0] === segments[0] ? sealed[0] : undefined;
+  }
+
+  /**
+   * Copies the live records of a sealed segment, then removes it. Returns false
+   * if damage, a full disk, `stop` or the delete of a blob prevented that.
+   */
+  async compact(segment: number): Promise<boolean> {
+    const { log, catalog } = this.#parts;
+    await catalog.flush();
+    const appends = new AppendWindow();
+    try {
+      const report = await log.scan(segment, async (record) => {
+        if (!this.#stopped) await this.#move(record, appends);
+      });
+      await appends.settle();
+      if (report.damagedBytes > 0 && catalog.usage.blobBytes(segment) > 0) this.#damaged.add(segment);
+    } catch (error) {
+      await appends.settle().catch(() => {});
+      const code = errorCode(error);
+      if (code === 'corrupt' || code === 'storage') this.#damaged.add(segment);
+      if (code !== 'corrupt' && code !== 'no_space') throw error;
+      return false;
+    }
+    if (this.#stopped || this.#damaged.has(segment)) return false;
+    // In `memory` durability the copies may not have reached the disk yet.
+    await catalog.makeDurable();
+    // Records of blobs whose delete was under way were skipped. If such a delete fails, the blob's row points into this segment again.
+    if (catalog.hasRowsIn(segment)) return false;
+    await log.remove(segment);
+    catalog.usage.forget(segment);
+    return true;
+  }
+
+  async #move(record: ScannedRecord, appends: AppendWindow): Promise<void> {
+    // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
+    if (++this.#looked % limits.compactionStepRecordsMax === 0) await nextTurn();
+    await appends.room();
+    await this.#parts.log.waitForRoom();
+    const blob = decodeBlobRecord(record);
+    if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
+    else if (blob?.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
+    else if (blob !== undefined) await this.#moveBlob(record, blob, appends);
+  }
+
+  async #moveBlob(record: ScannedRecord, blob: PlacedBlob, appends: AppendWindow): Promise<void> {
+    const { log, catalog, commits } = this.#parts;
+    const { hash } = blob.digest;
+    if (!this.#pointsTo(hash, record.place)) return;
+    const copy = await this.#readCopy(record, blob);
+    // A note may just be getting other bytes. The copy of the old ones must not follow them in the log.
+    for (let other = commits.settled(hash); blob.note && other !== undefined; other = commits.settled(hash))
+      await other;
+    if (!this.#pointsTo(hash, record.place)) return;
+    if (!catalog.hasWhole(hash) || commits.settled(hash) !== undefined) {
+      throw new CairnError('corrupt', `${formatHash(hash)} is damaged`);
+    }
+    appends.add(
+      log.append(copy, (place) => {
+        // If the blob was deleted meanwhile, or deleted and stored again, the copy is dead, here and in a replay.
+        if (this.#pointsTo(hash, record.place)) catalog.place(hash, rowOf(blob, place));
+      }),
+    );
+  }
+
+  #moveQuarantine(hash: BlobHash, copy: LogPosition, appends: AppendWindow): void {
+    const { log, catalog } = this.#parts;
+    if (!this.#pointsTo(hash, copy)) return;
+    appends.add(
+      log.append(quarantineRecord(hash, copy), (place) =>
+        catalog.usage.addTombstone(place.segment, quarantineRecordBytes()),
+      ),
+    );
+  }
+
+  #pointsTo(hash: BlobHash, place: LogPosition): boolean {
+    const row = this.#parts.catalog.find(hash);
+    return row !== undefined && row.segment === place.segment && row.offset === place.offset;
+  }
+
+  async #readCopy(record: ScannedRecord, blob: PlacedBlob): Promise<NewRecord> {
+    const reader = await this.#parts.log.openRecord(record.place, record.place.length);
+    try {
+      const payload = await reader.read({ start: 0, end: record.payloadBytes });
+      const { digest, part, note } = blob;
+      if (blob.kind === 'large') return largeBlobRecord(digest, { ...blob, unsynced: false }, payload);
+      return note ? noteRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, part);
+    } finally {
+      await reader.close();
+    }
+  }
+
+  async #moveTombstone(record: ScannedRecord, hash: BlobHash, appends: AppendWindow): Promise<void> {
+    const { log, catalog, commits } = this.#parts;
+    // If the blob is just being stored, a tombstone that follows its record in the log would delete it.
+    for (let settled = commits.settled(hash); settled !== undefined; settled = commits.settled(hash)) await settled;
+    if (catalog.has(hash) || log.segments()[0]?.id === record.place.segment) return;
+    appends.add(
+      log.append(tombstoneRecord(hash), (place) => catalog.usage.addTombstone(place.segment, tombstoneRecordBytes())),
+    );
+  }
+}
+
+/** Appends under way, bounded in number. */
+class AppendWindow {
+  #pending: Promise<void>[] = [];
+
+  add(append: Promise<void>): void {
+    // Marked as handled: `room` or `settle` reports the failure.
+    append.catch(() => {});
+    this.#pending.push(append);
+  }
+
+  async room(): Promise<void> {
+    if (this.#pending.length >= limits.compactionAppendsMax) await this.settle();
+  }
+
+  /** Resolves when all are durable, or fails as the first that failed. */
+  async settle(): Promise<void> {
+    const pending = this.#pending;
+    this.#pending = [];
+    await Promise.all(pending);
+  }
+}

@@ -1,0 +1,9 @@
+// What a deletion leaves alone.
+
+import type { DeleteOptions } from '../../base/blob-store.js';
+import type { BlobRow } from './rows/blob-table.js';
+
+export interface Spared {
+  readonly spares: (row: BlobRow) => boolean;
+  readonly isHeld?: DeleteOptions['isHeld'];
+}

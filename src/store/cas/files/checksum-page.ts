@@ -1,0 +1,143 @@
+// A run of a large blob's checksum table in memory. If a read covers only a part of a block, the
+// whole block is read and checked, and the checksums of its pieces are remembered. Later reads
+// of parts of the block then read and check only the pieces that they touch. Checksums of pieces
+// are remembered only if together they give the block's, so they are as good as the table.
+
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { crc32 } from '../../../base/node/crc32.js';
+import type { ByteRange } from '../../../base/range.js';
+import { blockMatches, readChecksum } from '../../../lib/log/block-checksums.js';
+
+const { blockBytes, blockPieceBytes } = limits;
+const piecesInBlock = blockBytes / blockPieceBytes;
+
+/** The most memory that a page of this many blocks takes. */
+export function checksumPageBytes(blocks: number): number {
+  return 4 * blocks * (1 + piecesInBlock);
+}
+
+export class ChecksumPage {
+  /**
+   * The checksums of each block's pieces, 0 if not known. A block with
+   * a piece whose checksum really is 0 is always checked as a whole.
+   */
+  #pieces: Uint32Array | undefined;
+  readonly #blocks: number;
+
+  constructor(
+    readonly firstBlock: number,
+    readonly table: Uint8Array,
+    /** Whether there is memory for the checksums of pieces. */
+    readonly remembersPieces: boolean,
+  ) {
+    this.#blocks = table.length / 4;
+  }
+
+  covers(firstBlock: number, blockEnd: number): boolean {
+    return firstBlock >= this.firstBlock && blockEnd <= this.firstBlock + this.#blocks;
+  }
+
+  /**
+   * Whether the checksums of pieces are known at both ends of a range. Then these
+   * blocks have been read before, so the system is likely to have them in memory.
+   */
+  isFamiliar({ start, end }: ByteRange): boolean {
+    return this.#knows(Math.floor(start / blockBytes)) && this.#knows(Math.floor((end - 1) / blockBytes));
+  }
+
+  /** What has to be read of a blob of `size` bytes to check a range of it: whole blocks, or known pieces at its ends. */
+  extent({ start, end }: ByteRange, size: number): ByteRange {
+    const startUnit = this.#unit(Math.floor(start / blockBytes));
+    const endUnit = this.#unit(Math.floor((end - 1) / blockBytes));
+    return { start: start - (start % startUnit), end: Math.min(Math.ceil(end / endUnit) * endUnit, size) };
+  }
+
+  /**
+   * Checks the bytes that were read for the extent of a range. Throws `corrupt`, naming
+   * `what`, if they are damaged. Remembers the pieces of blocks that the range covers in part.
+   */
+  verify(bytes: Uint8Array, extent: ByteRange, range: ByteRange, what: string): void {
+    for (let from = extent.start; from < extent.end; ) {
+      const block = Math.floor(from / blockBytes);
+      const to = Math.min((block + 1) * blockBytes, extent.end);
+      const run = bytes.subarray(from - extent.start, to - extent.start);
+      const isWhole = from % blockBytes === 0 && (run.length === blockBytes || !this.#knows(block));
+      const inPart = from < range.start || to > range.end;
+      if (!(isWhole ? this.#wholeMatches(block, run, inPart) : this.#piecesMatch(block, from % blockBytes, run))) {
+        throw new CairnError('corrupt', `${what} is damaged: block ${block} has a wrong checksum`);
+      }
+      from = to;
+    }
+  }
+
+  #unit(block: number): number {
+    return this.#knows(block) ? blockPieceBytes : blockBytes;
+  }
+
+  #knows(block: number): boolean {
+    const pieces = this.#pieces;
+    if (pieces === undefined) return false;
+    const at = piecesInBlock * (block - this.firstBlock);
+    for (let piece = 0; piece < piecesInBlock; piece++) if (pieces[at + piece] === 0) return false;
+    return true;
+  }
+
+  #wholeMatches(block: number, bytes: Uint8Array, inPart: boolean): boolean {
+    const index = block - this.firstBlock;
+    // The last block may be short, and is then checked as a whole.
+    if (!inPart || !this.remembersPieces || bytes.length < blockBytes) return blockMatches(bytes, this.table, index);
+    const pieces = new Uint32Array(piecesInBlock);
+    let whole = 0;
+    for (let piece = 0; piece < piecesInBlock; piece++) {
+      const checksum = crc32(bytes.subarray(piece * blockPieceBytes, (piece + 1) * blockPieceBytes));
+      pieces[piece] = checksum;
+      whole = (passPiece(whole) ^ checksum) >>> 0;
+    }
+    if (whole !== readChecksum(this.table, index)) return false;
+    this.#pieces ??= new Uint32Array(piecesInBlock * this.#blocks);
+    this.#pieces.set(pieces, piecesInBlock * index);
+    return true;
+  }
+
+  #piecesMatch(block: number, offset: number, bytes: Uint8Array): boolean {
+    const first = piecesInBlock * (block - this.firstBlock) + offset / blockPieceBytes;
+    const end = first + bytes.length / blockPieceBytes;
+    let expected = 0;
+    for (let piece = first; piece < end; piece++) expected = passPiece(expected) ^ this.#pieces![piece]!;
+    return crc32(bytes) === expected >>> 0;
+  }
+}
+
+/**
+ * CRC-32 is linear. The checksum of two runs in a row is that of the second, combined by
+ * exclusive or with that of the first after it has passed over as many zero bytes as the second
+ * run has. This table says what becomes of each byte of a checksum that passes over one piece.
+ */
+let passing: Uint32Array | undefined;
+
+function passPiece(checksum: number): number {
+  passing ??= passingTable();
+  return (
+    passing[checksum & 255]! ^
+    passing[256 + ((checksum >>> 8) & 255)]! ^
+    passing[512 + ((checksum >>> 16) & 255)]! ^
+    passing[768 + (checksum >>> 24)]!
+  );
+}
+
+function passingTable(): Uint32Array {
+  const zeros = new Uint8Array(blockPieceBytes);
+  const ofZeros = crc32(zeros);
+  const table = new Uint32Array(4 * 256);
+  for (let byte = 0; byte < 4; byte++) {
+    for (let bit = 0; bit < 8; bit++) {
+      const passed = (crc32(zeros, (1 << (8 * byte + bit)) >>> 0) ^ ofZeros) >>> 0;
+      const span = 1 << bit;
+      for (let value = 0; value < span; value++) {
+        table[256 * byte + span + value] = (table[256 * byte + value]! ^ passed) >>> 0;
+      }
+    }
+  }
+  return table;
+}

@@ -1,0 +1,128 @@
+// Opens a blob at the place that its row names, for the store itself and for other threads that read its files. Meanwhile
+// the blob may be deleted, moved by compaction, or stored again. So after a failure its row is looked up once more. If it
+// has changed, the opening is tried again. If not, the failure counts, but damage only when it is found twice.
+
+import type { BlobHandle } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { OpenFile } from '../../../lib/log/file-system.js';
+import type { Log } from '../../../lib/log/log.js';
+import type { LogPosition } from '../../../lib/log/record.js';
+import type { RecordReader } from '../../../lib/log/record-reader.js';
+import { type BlobRecord, blobRecordBytes, decodeBlobRecord } from '../rows/blob-records.js';
+import type { BlobRow } from '../rows/blob-table.js';
+import { type DamageWitness, emptyHandle, PackedHandle } from './blob-handles.js';
+import { LargeFile } from './large-file.js';
+import type { LargeFileName } from './large-files.js';
+import type { OpenLargeFiles } from './open-large-files.js';
+
+export interface BlobPlaces {
+  /** `unavailable` when the store is closed. */
+  find(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined>;
+  /** A small record that can be had without waiting; undefined where `openRecord` has to be asked. */
+  openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined;
+  openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
+  /** Throws `corrupt` if the file is gone or has another size. */
+  openLarge(name: LargeFileName, digest: Digest): Promise<OpenFile>;
+  closeLarge(file: OpenFile): Promise<void>;
+  readonly openFiles: Pick<OpenLargeFiles, 'find' | 'add'>;
+  /** Reports that the copy of this row is damaged, as `error` shows. Resolves when it no longer counts, or the report has failed. */
+  damaged(hash: BlobHash, row: BlobRow, error: unknown): Promise<void>;
+}
+
+export function isEmptyBlob(hash: BlobHash): boolean {
+  return hashesEqual(hash, emptyDigest.hash);
+}
+
+export function isSameRow(one: BlobRow | undefined, other: LogPosition): boolean {
+  return one !== undefined && one.segment === other.segment && one.offset === other.offset;
+}
+
+/** Undefined when there is no such blob. */
+export async function openBlob(places: BlobPlaces, hash: BlobHash): Promise<BlobHandle | undefined> {
+  let suspect: BlobRow | undefined;
+  for (;;) {
+    const found = places.find(hash);
+    const row = found instanceof Promise ? await found : found;
+    if (row === undefined) return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : undefined;
+    const damaged = async (error: unknown) => {
+      await places.damaged(hash, row, error);
+      // The message must not tell clients where the blob lies on the disk; the cause tells the operator.
+      return new CairnError('corrupt', `${formatHash(hash)} is damaged`, { cause: error });
+    };
+    const open = row.large ? places.openFiles.find(hash, row, damaged) : undefined;
+    if (open !== undefined) return open;
+    try {
+      return await openAt(places, hash, row, damaged);
+    } catch (error) {
+      if (!isSameRow(await places.find(hash), row)) continue;
+      if (errorCode(error) !== 'corrupt') throw error;
+      if (isSameRow(suspect, row)) throw await damaged(error);
+      suspect = row;
+    }
+  }
+}
+
+/** `BlobStore.readNow`. `find` returns the blob's row if that is at hand. */
+export function readBlobNow(
+  { openRecordNow }: Pick<BlobPlaces, 'openRecordNow'>,
+  hash: BlobHash,
+  find: () => BlobRow | undefined,
+  target: Uint8Array,
+): number | undefined {
+  let record: RecordReader | undefined;
+  try {
+    const row = find();
+    if (row === undefined || row.large || row.size > target.length) return undefined;
+    record = openRecordNow(row, blobRecordBytes(row));
+    const blob = record && decodeBlobRecord(record);
+    return blob?.kind === 'packed' && hashesEqual(blob.digest.hash, hash) ? record?.copyNow(target) : undefined;
+  } catch {
+    // Whoever opens the blob learns what is wrong.
+    return undefined;
+  } finally {
+    void record?.close();
+  }
+}
+
+async function openAt(places: BlobPlaces, hash: BlobHash, row: BlobRow, damaged: DamageWitness): Promise<BlobHandle> {
+  const bytes = firstReadBytes(row);
+  const now = row.large ? undefined : places.openRecordNow(row, bytes);
+  const record = now ?? (await places.openRecord(row, bytes));
+  let opened: { close(): Promise<void> } = record;
+  try {
+    const blob = decodeBlobRecord(record);
+    if (blob === undefined || !('digest' in blob) || !hashesEqual(blob.digest.hash, hash)) {
+      throw new CairnError('corrupt', `segment ${row.segment} holds another record at ${row.offset}`);
+    }
+    const { digest } = blob;
+    if (blob.kind === 'packed') return new PackedHandle(digest, record, damaged);
+    const file = await places.openLarge({ hash, file: blob.file }, digest);
+    const large = new LargeFile({ digest, file, record, closeFile: () => places.closeLarge(file) });
+    opened = large;
+    // `openFiles` may offer the file to other readers only if the row still is the blob's. If the blob is deleted later,
+    // `openFiles` is told to forget the file. If it was deleted before, nobody would do that. So the row must be looked up
+    // in the same step. An answer from another thread would come too late for that; then the file is not offered to others.
+    const current = places.find(hash);
+    if (!(current instanceof Promise)) return places.openFiles.add(large, row, isSameRow(current, row), damaged);
+    current.catch(() => {});
+    return places.openFiles.add(large, row, false, damaged);
+  } catch (error) {
+    await opened.close();
+    throw error;
+  }
+}
+
+/** The record that a row points to; undefined if this version does not know its kind. Throws `corrupt` if it is damaged. */
+export async function recordAt(log: Pick<Log, 'openRecord'>, row: BlobRow): Promise<BlobRecord | undefined> {
+  const record = await log.openRecord(row, blobRecordBytes(row));
+  await record.close();
+  return decodeBlobRecord(record);
+}
+
+/** How much to read at first: a short record as a whole, and of a longer one the head, since its payload is read in parts. */
+function firstReadBytes(row: BlobRow): number {
+  const bytes = blobRecordBytes(row);
+  return bytes <= limits.recordFirstReadBytesMax ? bytes : limits.recordHeadReadBytes;
+}

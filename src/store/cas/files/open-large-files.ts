@@ -1,0 +1,168 @@
+// The open files of large blobs. The readers of a blob share its file, which stays open for a while after the last
+// of them, so that a range costs one read of the disk. The number of files and their memory are limited. Files
+// that nobody has read for long are closed, and earlier if there is no room, the longest unused first. A file is
+// found only by the blob's current row, so the file of a deleted or replaced blob is never found. `forget` and
+// `forgetSegment` free what such a file holds. A file in use is closed when its last reader closes it.
+
+import { ByteBudget } from '../../../base/async/byte-budget.js';
+import type { BlobHandle } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { BlobRow } from '../rows/blob-table.js';
+import { type DamageWitness, LargeHandle } from './blob-handles.js';
+import { keptChecksumBytes, type LargeFile } from './large-file.js';
+
+interface Entry {
+  readonly key: string;
+  readonly file: LargeFile;
+  readonly row: BlobRow;
+  /** The bytes taken from the budget for it. */
+  readonly bytes: number;
+  readers: number;
+  /** When its last reader left, by the monotonic clock. */
+  idleSince: number;
+}
+
+export class OpenLargeFiles {
+  readonly #clock: Clock;
+  readonly #budget = new ByteBudget(limits.openLargeFilesBytesMax);
+  /** The files that new readers can find, the longest unused first. */
+  readonly #kept = new Map<string, Entry>();
+  readonly #closing = new Set<Promise<unknown>>();
+  #cancelSweep: (() => void) | undefined;
+  #closed = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** A handle of the file that this row refers to, if it is open. `damaged` is called if a read of the handle finds damage. */
+  find(hash: BlobHash, row: BlobRow, damaged: DamageWitness): BlobHandle | undefined {
+    const key = hashKey(hash);
+    const entry = this.#kept.get(key);
+    if (entry === undefined) return undefined;
+    if (!isSamePlace(entry.row, row)) {
+      this.#evict(entry);
+      return undefined;
+    }
+    this.#kept.delete(key);
+    this.#kept.set(key, entry);
+    return this.#handle(entry, damaged);
+  }
+
+  /** A handle of a file that was just opened. New readers can find the file if `isCurrent` says that the row still is the blob's. */
+  add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageWitness): BlobHandle {
+    const key = hashKey(file.digest.hash);
+    const bytes = isCurrent && !this.#closed && !this.#isKept(key, row) ? this.#takeRoom(file.digest.size) : 0;
+    const entry = { key, file, row, bytes, readers: 0, idleSince: 0 };
+    if (bytes > 0) {
+      const former = this.#kept.get(key);
+      if (former !== undefined) this.#evict(former);
+      file.remember();
+      this.#kept.set(key, entry);
+    }
+    return this.#handle(entry, damaged);
+  }
+
+  /**
+   * For a blob that was deleted, or has another file now: new readers cannot find its file
+   * any more. Resolves when the file is closed, but does not wait for readers. Never rejects.
+   */
+  async forget(hash: BlobHash): Promise<void> {
+    const entry = this.#kept.get(hashKey(hash));
+    if (entry === undefined) return;
+    this.#evict(entry);
+    if (entry.readers === 0) await entry.file.close().catch(() => {});
+  }
+
+  /** For a segment that was removed. Its space is free only when no open file holds one of its records. */
+  forgetSegment(segment: number): void {
+    for (const entry of [...this.#kept.values()]) if (entry.row.segment === segment) this.#evict(entry);
+  }
+
+  /** Keeps no files open for new readers from now on. Resolves when all files without a reader are closed. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#cancelSweep?.();
+    for (const entry of [...this.#kept.values()]) this.#evict(entry);
+    await Promise.all(this.#closing);
+  }
+
+  #isKept(key: string, row: BlobRow): boolean {
+    const entry = this.#kept.get(key);
+    return entry !== undefined && isSamePlace(entry.row, row);
+  }
+
+  #handle(entry: Entry, damaged: DamageWitness): BlobHandle {
+    entry.readers++;
+    return new LargeHandle(entry.file, {
+      release: () => this.#release(entry),
+      damaged: (error) => {
+        if (this.#kept.get(entry.key) === entry) this.#evict(entry);
+        return damaged(error);
+      },
+    });
+  }
+
+  async #release(entry: Entry): Promise<void> {
+    if (--entry.readers > 0) return;
+    if (this.#kept.get(entry.key) !== entry) {
+      this.#closeFile(entry);
+      await entry.file.close();
+      return;
+    }
+    entry.idleSince = this.#clock.monotonic();
+    this.#cancelSweep ??= this.#clock.after(limits.openLargeFileIdleMilliseconds, () => this.#sweep());
+  }
+
+  /**
+   * Makes room for the file of a blob of this size, by closing idle ones.
+   * Returns the bytes taken from the budget, 0 if there is no room.
+   */
+  #takeRoom(size: number): number {
+    const bytes = keptChecksumBytes(size);
+    while (this.#kept.size >= limits.openLargeFilesCountMax || !this.#budget.take(bytes)) {
+      const idle = firstIdle(this.#kept.values());
+      if (idle === undefined) return 0;
+      this.#evict(idle);
+    }
+    return bytes;
+  }
+
+  /** New readers cannot find the file any more. It is closed now, or by its last reader. */
+  #evict(entry: Entry): void {
+    this.#kept.delete(entry.key);
+    this.#budget.give(entry.bytes);
+    if (entry.readers === 0) this.#closeFile(entry);
+  }
+
+  #closeFile({ file }: Entry): void {
+    const forget = () => this.#closing.delete(closing);
+    // The file was only read, so nothing is lost if closing it fails. A caller that must know calls `close` itself.
+    const closing: Promise<unknown> = file.close().then(forget, forget);
+    this.#closing.add(closing);
+  }
+
+  #sweep(): void {
+    this.#cancelSweep = undefined;
+    const now = this.#clock.monotonic();
+    let wait = Number.POSITIVE_INFINITY;
+    for (const entry of [...this.#kept.values()]) {
+      if (entry.readers > 0) continue;
+      const left = entry.idleSince + limits.openLargeFileIdleMilliseconds - now;
+      if (left <= 0) this.#evict(entry);
+      else wait = Math.min(wait, left);
+    }
+    if (wait < Number.POSITIVE_INFINITY) this.#cancelSweep = this.#clock.after(Math.ceil(wait), () => this.#sweep());
+  }
+}
+
+function isSamePlace(one: BlobRow, other: BlobRow): boolean {
+  return one.segment === other.segment && one.offset === other.offset;
+}
+
+function firstIdle(entries: Iterable<Entry>): Entry | undefined {
+  for (const entry of entries) if (entry.readers === 0) return entry;
+  return undefined;
+}

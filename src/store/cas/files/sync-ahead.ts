@@ -1,0 +1,40 @@
+// Syncs a file while more of it is written, so that the sync at its end has little left to do. Only one sync runs at a
+// time, and none for less than `syncAheadBytes`, so small files are synced only at their end. After a failed sync the
+// file must be given up: the system may have forgotten what it could not write, and the next sync would not say so.
+
+import { limits } from '../../../base/limits.js';
+import type { OpenFile } from '../../../lib/log/file-system.js';
+
+export class SyncAhead {
+  readonly #file: OpenFile;
+  #unsyncedBytes = 0;
+  #running: Promise<void> | undefined;
+  #failure: { readonly reason: unknown } | undefined;
+
+  constructor(file: OpenFile) {
+    this.#file = file;
+  }
+
+  /** Must be called after each write of so many `bytes`. Throws if an earlier sync has failed. */
+  wrote(bytes: number): void {
+    if (this.#failure !== undefined) throw this.#failure.reason;
+    this.#unsyncedBytes += bytes;
+    if (this.#running !== undefined || this.#unsyncedBytes < limits.syncAheadBytes) return;
+    this.#unsyncedBytes = 0;
+    this.#running = this.#file.sync().then(
+      () => this.#end(undefined),
+      (reason: unknown) => this.#end({ reason }),
+    );
+  }
+
+  #end(failure: { readonly reason: unknown } | undefined): void {
+    this.#running = undefined;
+    this.#failure = failure;
+  }
+
+  /** Resolves when no sync is under way, so that the file may be closed. Rejects if a sync has failed. */
+  async finish(): Promise<void> {
+    await this.#running;
+    if (this.#failure !== undefined) throw this.#failure.reason;
+  }
+}

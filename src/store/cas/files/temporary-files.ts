@@ -1,0 +1,54 @@
+// Files of uploads in flight. Their names are random, so several threads can create files in the same directory. A worker begins its
+// names with a prefix, so that the main thread can remove its files if it dies.
+
+import { join } from 'node:path';
+import { type Random, uniqueName } from '../../../base/random.js';
+import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+
+export class TemporaryFiles {
+  readonly #fs: FileSystem;
+  readonly #random: Random;
+  readonly #directory: string;
+  readonly #prefix: string;
+  /** Must be called before each write to a temporary file. Throws while the disk is full. */
+  readonly refuseWhenFull: () => void;
+
+  constructor(
+    fs: FileSystem,
+    random: Random,
+    storeDirectory: string,
+    refuseWhenFull: () => void = () => {},
+    prefix = '',
+  ) {
+    this.refuseWhenFull = refuseWhenFull;
+    this.#fs = fs;
+    this.#random = random;
+    this.#directory = join(storeDirectory, 'temp');
+    this.#prefix = prefix;
+  }
+
+  /** Removes what unfinished writes of an earlier run left. */
+  async empty(): Promise<void> {
+    await this.#fs.removeDirectory(this.#directory);
+    await this.#fs.makeDirectory(this.#directory);
+  }
+
+  /** Removes the files of a thread that has ended. */
+  async removeWithPrefix(prefix: string): Promise<void> {
+    for (const name of await this.#fs.list(this.#directory)) {
+      if (name.startsWith(prefix)) await this.#fs.remove(join(this.#directory, name));
+    }
+  }
+
+  create(): Promise<OpenFile> {
+    return this.#fs.create(join(this.#directory, this.#prefix + uniqueName(this.#random)));
+  }
+
+  async remove(file: OpenFile): Promise<void> {
+    try {
+      await file.close();
+    } finally {
+      await this.#fs.remove(file.path);
+    }
+  }
+}

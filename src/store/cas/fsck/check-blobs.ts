@@ -1,0 +1,178 @@
+// Checks all blobs of a store that nobody has open, and changes nothing. The log is read from its first byte to its last, which
+// yields the rows that the store should have, and checks the small blobs on the way. Then each large blob's file is read.
+
+import type { BlobHandle, BlobStore, StoreUsage } from '../../../base/blob-store.js';
+import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
+import { errorCode } from '../../../base/errors.js';
+import type { Random } from '../../../base/random.js';
+import { hashBytes } from '../../../lib/blake3/hasher.js';
+import { checkLog, type LogFlaw } from '../../../lib/log/check-log.js';
+import type { FileSystem } from '../../../lib/log/file-system.js';
+import { isBefore, type LogPosition, type RecordPlace, type ScannedRecord } from '../../../lib/log/record.js';
+import { SegmentFiles } from '../../../lib/log/segment-files.js';
+import { LargeHandle } from '../files/blob-handles.js';
+import { openSharedLargeFile } from '../files/large-files.js';
+import { type BlobPlaces, isSameRow, openBlob } from '../files/open-blob.js';
+import { NoteReader } from '../key-records/key-record-reader.js';
+import { type BlobRecord, decodeBlobRecord, rowOf } from '../rows/blob-records.js';
+import { type BlobRow, BlobTable } from '../rows/blob-table.js';
+import { type OnRead, verifyBlob } from '../verify-blob.js';
+
+export interface BlobCheck {
+  readonly fs: FileSystem;
+  /** The data directory. */
+  readonly directory: string;
+  readonly random: Random;
+  readonly wasClosed: boolean;
+  /** Up to where the index has followed the log, if there is one. */
+  readonly indexedTo: LogPosition | undefined;
+  readonly onFlaw: (flaw: LogFlaw) => void;
+  /** Called with the bytes of each blob that was read. */
+  readonly onRead: OnRead;
+}
+
+/** What the log says, after a look at all of it. */
+export interface CheckedBlobs {
+  readonly table: BlobTable;
+  readonly usage: StoreUsage;
+  /** Why each of these is damaged, by `hashKey`. */
+  readonly damaged: Map<string, DamagedBlob>;
+  /** Those that changed after the index was last written, by `hashKey`. */
+  readonly late: ReadonlySet<string>;
+  /** Opens blobs where the log says that they are. */
+  readonly store: Pick<BlobStore, 'open'>;
+  /** Those that are whole, in no order. */
+  notes(): AsyncIterable<Uint8Array>;
+  close(): void;
+}
+
+export interface DamagedBlob {
+  readonly hash: BlobHash;
+  readonly what: string;
+}
+
+export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
+  const { fs, directory, indexedTo, onRead } = check;
+  const logDirectory = `${directory}/log`;
+  const table = BlobTable.create(check.random);
+  const late = new Set<string>();
+  const suspects: (DamagedBlob & { readonly place: RecordPlace; readonly note: true | undefined })[] = [];
+
+  const take = async (record: ScannedRecord, payload: Uint8Array | undefined) => {
+    const blob = decode(record, check);
+    if (blob === undefined) return;
+    const hash = 'digest' in blob ? blob.digest.hash : blob.hash;
+    if (indexedTo === undefined || !isBefore(record.place, indexedTo)) late.add(hashKey(hash));
+    applyRecord(table, record.place, blob);
+    const what = flawOf(blob, payload);
+    const note = blob.kind === 'packed' ? blob.note : undefined;
+    if (what !== undefined) suspects.push({ hash, what, place: record.place, note });
+    if (blob.kind === 'packed') await onRead(record.payloadBytes);
+  };
+  await checkLog({ ...check, directory: logDirectory, durableTo: indexedTo, onRecord: take });
+
+  const damaged = new Map<string, DamagedBlob>();
+  // What is damaged of a blob that is gone, or has another copy, is no loss.
+  for (const { hash, what, place, note } of suspects) {
+    if (!isSameRow(table.get(hash), place)) continue;
+    if (note) check.onFlaw({ path: logDirectory, ...place, isLoss: true });
+    else damaged.set(hashKey(hash), { hash, what });
+  }
+  const segments = new SegmentFiles(fs, logDirectory);
+  const places = placesOf(check, table, segments, (hash, error) => {
+    if (!damaged.has(hashKey(hash))) damaged.set(hashKey(hash), { hash, what: (error as Error).message });
+  });
+  const large: BlobHash[] = [];
+  const usage = { blobs: 0, bytes: 0 };
+  table.forEach((hash, row) => {
+    if (row.note) return;
+    usage.blobs += 1;
+    usage.bytes += row.size;
+    if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was found damaged before' });
+    else if (row.large) large.push(hash);
+  });
+  for (const hash of large) await verifyBlob(places, hash, onRead);
+  return {
+    table,
+    usage,
+    damaged,
+    late,
+    store: { open: (hash) => openBlob(places, hash) },
+    async *notes() {
+      const keys: BlobHash[] = [];
+      table.forEach((key, { note }) => {
+        if (note) keys.push(key);
+      });
+      const reader = new NoteReader({ ...places, damaged: async () => {} });
+      for (const key of keys) yield* (await reader.read([key])).filter((note) => note !== undefined);
+    },
+    close: () => segments.close(),
+  };
+}
+
+export function decode(
+  record: ScannedRecord,
+  { directory, onFlaw }: Pick<BlobCheck, 'directory' | 'onFlaw'>,
+): BlobRecord | undefined {
+  try {
+    return decodeBlobRecord(record);
+  } catch (error) {
+    if (errorCode(error) !== 'corrupt') throw error;
+    onFlaw({ path: `${directory}/log`, ...record.place, isLoss: true });
+    return undefined;
+  }
+}
+
+export function applyRecord(table: BlobTable, place: LogPosition, blob: BlobRecord): void {
+  if (blob.kind === 'tombstone') {
+    table.delete(blob.hash);
+  } else if (blob.kind === 'quarantine') {
+    const row = table.get(blob.hash);
+    if (row !== undefined && isSameRow(row, blob.copy)) table.set(blob.hash, { ...row, damaged: true });
+  } else {
+    table.set(blob.digest.hash, rowOf(blob, place));
+  }
+}
+
+/** What is wrong with a record's payload, if it matters. */
+function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | undefined {
+  if (payload === undefined) return blob.kind === 'large' ? 'its checksums are damaged' : 'its bytes are damaged';
+  if (blob.kind !== 'packed' || blob.note) return undefined;
+  const actual = hashBytes(payload);
+  return hashesEqual(actual, blob.digest.hash) ? undefined : `it has the bytes of ${formatHash(actual)}`;
+}
+
+export function placesOf(
+  { fs, directory }: Pick<BlobCheck, 'fs' | 'directory'>,
+  table: BlobTable,
+  segments: SegmentFiles,
+  onDamaged: (hash: BlobHash, error: unknown) => void,
+): BlobPlaces {
+  return {
+    find: (hash): BlobRow | undefined => table.get(hash),
+    openRecordNow: () => undefined,
+    openRecord: (at, lengthHint) => segments.openRecord(at, lengthHint),
+    openLarge: (name, digest) => openSharedLargeFile(fs, directory, name, digest),
+    closeLarge: (file) => file.close(),
+    openFiles: {
+      find: () => undefined,
+      add: (file, _row, _isCurrent, damaged): BlobHandle =>
+        new LargeHandle(file, { release: () => file.close(), damaged }),
+    },
+    damaged: async (hash, _row, error) => onDamaged(hash, error),
+  };
+}
+
+/** Compares a row of the index with what the log says. `late`: the index is not expected to know it. */
+export function compareRow(
+  { table, late }: Pick<CheckedBlobs, 'table' | 'late'>,
+  hash: BlobHash,
+  row: BlobRow,
+): 'same' | 'late' | 'other' {
+  if (late.has(hashKey(hash))) return 'late';
+  const known = table.get(hash);
+  if (known === undefined || !isSameRow(known, row)) return 'other';
+  const flags = ({ size, large, damaged, part, note }: BlobRow) =>
+    [size, large, damaged === true, part === true, note === true].join();
+  return flags(known) === flags(row) ? 'same' : 'other';
+}

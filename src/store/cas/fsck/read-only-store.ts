@@ -1,0 +1,92 @@
+// The blobs of a data directory that cannot be written to, such as a backup on read-only media. It takes no lock and changes nothing.
+
+import { join } from 'node:path';
+import type { BlobStore } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { checkLog } from '../../../lib/log/check-log.js';
+import { SegmentFiles } from '../../../lib/log/segment-files.js';
+import { isEmptyBlob, openBlob } from '../files/open-blob.js';
+import { tablePath } from '../recovery.js';
+import { BlobTable } from '../rows/blob-table.js';
+import { loadTable } from '../rows/table-file.js';
+import { isHidden, unlessNote } from '../rows/table-slot.js';
+import { readStoreId } from '../store-file.js';
+import { applyRecord, type BlobCheck, decode, placesOf } from './check-blobs.js';
+
+type Directory = Pick<BlobCheck, 'fs' | 'directory' | 'random'>;
+
+/** Writes and deletions fail with `failed_precondition`. */
+export async function openReadOnlyStore(parts: Directory): Promise<BlobStore> {
+  await readStoreId(parts);
+  const table = await readTable(parts);
+  const segments = new SegmentFiles(parts.fs, join(parts.directory, 'log'));
+  const places = {
+    ...placesOf(parts, table, segments, () => {}),
+    find: (hash: BlobHash) => unlessNote(table.get(hash)),
+  };
+  let sorted: Digest[] | undefined;
+  const all = () => {
+    sorted ??= sortedBlobs(table);
+    return sorted;
+  };
+  const refuse = () => Promise.reject(new CairnError('failed_precondition', `${parts.directory} is read-only`));
+  return {
+    open: (hash) => openBlob(places, hash),
+    stat: async (hashes, options = {}) =>
+      hashes.map((hash) => {
+        const row = places.find(hash);
+        if (row === undefined) return isEmptyBlob(hash) ? { size: 0 } : undefined;
+        return isHidden(row, options) ? undefined : { size: row.size };
+      }),
+    async list({ after, limit, partsOnly }) {
+      const blobs = partsOnly ? all().filter(({ hash }) => table.get(hash)?.part) : all();
+      const start = after === undefined ? 0 : indexBehind(blobs, after);
+      return blobs.slice(start, start + limit);
+    },
+    async usage() {
+      const usage = { blobs: 0, bytes: 0 };
+      table.forEach((_hash, { note, size }) => {
+        usage.blobs += note ? 0 : 1;
+        usage.bytes += note ? 0 : size;
+      });
+      return usage;
+    },
+    ...{ write: refuse, writeMany: refuse, delete: refuse },
+    close: async () => segments.close(),
+  };
+}
+
+/** From the table that a clean stop has saved, or else from the whole log. */
+async function readTable({ fs, directory, random }: Directory): Promise<BlobTable> {
+  const saved = await loadTable(fs, tablePath(directory, 'clean'));
+  if (saved?.isComplete) return saved.table;
+  const table = BlobTable.create(random);
+  const onFlaw = () => {};
+  await checkLog({
+    ...{ fs, directory: join(directory, 'log'), wasClosed: false, onFlaw },
+    onRecord(record) {
+      const blob = decode(record, { directory, onFlaw });
+      if (blob !== undefined) applyRecord(table, record.place, blob);
+    },
+  });
+  return table;
+}
+
+function sortedBlobs(table: BlobTable): Digest[] {
+  const blobs: Digest[] = [];
+  table.forEach((hash, row) => {
+    if (!row.note && !row.damaged) blobs.push(toDigest(hash, row.size));
+  });
+  return blobs.sort((a, b) => Buffer.compare(a.hash, b.hash));
+}
+
+function indexBehind(blobs: readonly Digest[], hash: BlobHash): number {
+  let [from, to] = [0, blobs.length];
+  while (from < to) {
+    const middle = (from + to) >> 1;
+    if (Buffer.compare(blobs[middle]!.hash, hash) <= 0) from = middle + 1;
+    else to = middle;
+  }
+  return from;
+}

@@ -1,0 +1,138 @@
+// The notes of the local store. A note is a record of the log, with a row like a blob's: so it is replayed, indexed, moved by
+// compaction and set aside when it is damaged, as blobs are. Its bytes can change, so writes of one key wait for each other, and
+// compaction waits for them.
+
+import { allDone } from '../../../base/async/all-done.js';
+import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
+import { assert } from '../../../base/errors.js';
+import { type FoundNote, type Note, type OwnNotes, writeMissing } from '../../../base/key-record-store.js';
+import { limits } from '../../../base/limits.js';
+import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
+import type { Log } from '../../../lib/log/log.js';
+import type { Spared } from '../exempt-blobs.js';
+import type { BlobPlaces } from '../files/open-blob.js';
+import { noteRecord } from '../rows/blob-records.js';
+import type { BlobRow } from '../rows/blob-table.js';
+import type { Catalog } from '../rows/catalog.js';
+import { beforePart } from '../scrub-record.js';
+import type { SyncFailure } from '../sync-failure.js';
+import { CommitQueue } from '../writes/commit-queue.js';
+import { NoteReader } from './key-record-reader.js';
+import { RecentNotes } from './recent-key-records.js';
+
+export interface LocalNotesParts {
+  readonly log: Log;
+  readonly catalog: Catalog;
+  readonly commits: CommitQueue;
+  readonly syncFailure: SyncFailure;
+  readonly reserve: DiskReserve;
+  /** Resolves when older versions refuse to open the directory, since they would lose notes. */
+  readonly allow: (records: 'notes') => Promise<void>;
+  /** Finds the rows of notes, too. */
+  readonly places: BlobPlaces;
+  /** Refuses when the store is closed; otherwise closing waits for the end of what it runs. */
+  run<T>(write: () => Promise<T>): Promise<T>;
+  /** Deletes rows as those of blobs are deleted. */
+  deleteRows(keys: readonly BlobHash[], spared: Spared): Promise<boolean[]>;
+}
+
+type Replaces = Parameters<OwnNotes['write']>[1];
+
+export class LocalNotes implements OwnNotes {
+  onWritten: (note: Digest) => void = () => {};
+  readonly #parts: LocalNotesParts;
+  /** Who waits for a note. They are kept apart from those who wait for a blob of the same name, which there never is. */
+  readonly #waiting = new CommitQueue();
+  readonly #reader: NoteReader;
+  /** For looks at all notes, which are to see the disk. */
+  readonly #forgetful: NoteReader;
+
+  constructor(parts: LocalNotesParts) {
+    this.#parts = parts;
+    this.#reader = new NoteReader(parts.places, new RecentNotes());
+    this.#forgetful = new NoteReader(parts.places);
+  }
+
+  read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#reader.read(keys);
+  }
+
+  async write(notes: readonly Note[], replaces?: Replaces): Promise<void> {
+    await this.#parts.run(async () => {
+      const { reserve, allow, log } = this.#parts;
+      if (reserve.isFull) await reserve.refill();
+      await allow('notes');
+      await log.waitForRoom();
+      await allDone(notes.map((note) => this.#write(note, replaces)));
+    });
+  }
+
+  keep(notes: readonly Note[]): Promise<void> {
+    return writeMissing(this, notes);
+  }
+
+  #write(note: Note, replaces: Replaces): Promise<boolean> {
+    const { key, bytes } = note;
+    assert(bytes.length <= limits.noteBytesMax, 'a note is short');
+    const { log, catalog, commits, syncFailure, reserve } = this.#parts;
+    const append = async () => {
+      syncFailure.refuseWrites();
+      reserve.refuseWhenFull();
+      if (replaces !== undefined) {
+        const [known] = await this.#reader.read([key]);
+        if (known !== undefined && !replaces(known, note)) return;
+      }
+      await log.append(noteRecord(key, bytes), ({ segment, offset }) => {
+        catalog.place(key, { size: bytes.length, segment, offset, large: false, note: true });
+        const written = toDigest(key, bytes.length);
+        this.onWritten(written);
+        this.#waiting.announce(written);
+      });
+    };
+    return commits.run(key, () => false, append);
+  }
+
+  written(key: BlobHash, signal: AbortSignal): Promise<void> {
+    return this.#waiting.announced(key, signal);
+  }
+
+  get count(): number {
+    return this.#parts.catalog.usage.notes;
+  }
+
+  async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundNote[]> {
+    const { catalog } = this.#parts;
+    const keys = (await catalog.list({ after, limit, end, notesOnly: true })).map(({ hash }) => hash);
+    // Looked up first: what is written while the notes are read must not pass for the version that was read.
+    const versions = keys.map((key) => versionOf(catalog.find(key)));
+    const bytes = await this.#forgetful.read(keys);
+    return keys.map((key, index) => ({ key, bytes: bytes[index], version: versions[index]! }));
+  }
+
+  delete(keys: readonly BlobHash[]): Promise<boolean[]> {
+    return this.#parts.deleteRows(keys, { spares: (row) => !row.note });
+  }
+
+  async drop(notes: readonly FoundNote[], isHeld: (key: BlobHash) => boolean): Promise<number> {
+    const versions = new Set(notes.map(({ version }) => version));
+    const keys = notes.map(({ key }) => key);
+    const spares = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
+    return (await this.#parts.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
+  }
+
+  /** Reads the notes whose keys begin with this byte, so that those are set aside that are damaged. */
+  async check(firstByte: number): Promise<void> {
+    const end = beforePart(firstByte + 1);
+    for (let after = beforePart(firstByte); ; ) {
+      const notes = await this.list(after, limits.notesListedCountMax, end);
+      const last = notes.at(-1);
+      if (last === undefined || last.key[0] !== firstByte || notes.length < limits.notesListedCountMax) return;
+      after = last.key;
+    }
+  }
+}
+
+/** Records never change, so where a note lies tells which one it is. */
+function versionOf(row: BlobRow | undefined): string {
+  return row === undefined ? '' : `${row.segment}/${row.offset}`;
+}

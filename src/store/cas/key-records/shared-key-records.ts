@@ -1,0 +1,55 @@
+// The notes of a store that another thread owns: read here, written there.
+
+import type { Clock } from '../../../base/clock.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { type Note, type NoteStore, writeMissing } from '../../../base/key-record-store.js';
+import { limits } from '../../../base/limits.js';
+import type { BlobPlaces } from '../files/open-blob.js';
+import type { StoreOwner } from '../main-thread-store.js';
+import { NoteReader } from './key-record-reader.js';
+import { RecentNotes } from './recent-key-records.js';
+
+export interface SharedNotesParts {
+  /** Finds the rows of notes, too. */
+  readonly places: BlobPlaces;
+  readonly owner: Pick<StoreOwner, 'writeNotes' | 'noteWritten'>;
+  readonly clock: Pick<Clock, 'after'>;
+}
+
+export class SharedNotes implements NoteStore {
+  readonly #parts: SharedNotesParts;
+  readonly #reader: NoteReader;
+
+  constructor(parts: SharedNotesParts) {
+    this.#parts = parts;
+    this.#reader = new NoteReader(parts.places, new RecentNotes());
+  }
+
+  read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#reader.read(keys);
+  }
+
+  write(notes: readonly Note[]): Promise<void> {
+    return this.#parts.owner.writeNotes(notes);
+  }
+
+  keep(notes: readonly Note[]): Promise<void> {
+    return writeMissing(this, notes);
+  }
+
+  /** Most who wait have their answer before it is worth asking. */
+  written(key: BlobHash, signal: AbortSignal): Promise<void> {
+    const { owner, clock } = this.#parts;
+    return new Promise((resolve, reject) => {
+      const cancel = clock.after(limits.sharedStoredQuestionMilliseconds, () =>
+        owner.noteWritten(key, signal).then(resolve, reject),
+      );
+      const end = () => {
+        cancel();
+        resolve();
+      };
+      signal.addEventListener('abort', end, { once: true });
+      if (signal.aborted) end();
+    });
+  }
+}

@@ -1,0 +1,335 @@
+// The blob store on this machine's disk. The log decides which blobs there are; the catalog answers from memory what the
+// log says. A write is spooled, then committed. After a failed sync nobody knows what the disk holds, so the store takes no
+// more writes. Reads go on. Notes have rows like blobs, and are none to anybody who asks for a blob.
+
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
+import { assert, CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { TurnBudget } from '../../base/node/turn-budget.js';
+import { refuseMoreCopies } from '../../base/replicas-min.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
+import { BlobDeletions, type BlobDeletionsParts } from './blob-deletions.js';
+import type { Spared } from './exempt-blobs.js';
+import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { LocalNotes } from './key-records/local-key-records.js';
+import type { SharedChange, StoreShare } from './main-thread-store.js';
+import { quarantine } from './quarantine.js';
+import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
+import { isHidden, unlessNote } from './rows/table-slot.js';
+import { serveThreads } from './serve-threads.js';
+import type { StoreReport } from './store-report.js';
+import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
+import { BatchWriter } from './writes/batch-writer.js';
+import { BlobCommits, type BlobCommitsParts } from './writes/blob-commits.js';
+import type { CommitQueue } from './writes/commit-queue.js';
+import { type Committer, writeSource } from './writes/write-source.js';
+
+export interface LocalStoreParts extends BlobCommitsParts, BlobDeletionsParts {
+  readonly fs: FileSystem;
+  readonly directory: string;
+  readonly logDirectory: string;
+  readonly report: StoreReport;
+  /** Does now what runs in the background now and then. */
+  readonly keepUp: () => Promise<void>;
+  /** Stops what runs in the background and releases what the store holds, after the last write. */
+  readonly shutDown: () => Promise<void>;
+}
+
+export class LocalStore implements BlobStore {
+  readonly notes: LocalNotes;
+  readonly #commits: BlobCommits;
+  readonly #deletions: BlobDeletions;
+  readonly #turns = new TurnBudget(limits.writeSliceCountMax);
+  readonly #parts: LocalStoreParts;
+  readonly #writes = new Set<Promise<unknown>>();
+  readonly #places: BlobPlaces;
+  readonly #committer: Committer;
+  #sharesCount = 0;
+  #closing: Promise<void> | undefined;
+
+  constructor(parts: LocalStoreParts) {
+    const { log, catalog, files, openFiles } = parts;
+    this.#parts = parts;
+    this.#commits = new BlobCommits(parts);
+    this.#deletions = new BlobDeletions(parts, this.commits);
+    this.#places = {
+      find: (hash) => this.#findBlob(hash),
+      openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
+      openRecordNow: (at, lengthHint) => log.openRecordNow(at, lengthHint),
+      openLarge: (name, digest) => files.acquire(name, digest),
+      closeLarge: (file) => files.release(file),
+      openFiles,
+      damaged: (hash, row, error) => this.#quarantine(hash, row, error),
+    };
+    this.#committer = {
+      durability: parts.durability,
+      commit: (spooled, options) => this.#commits.commit(spooled, options),
+      whenStored: (hash, callback) => this.#whenStored(hash, callback),
+      existed: (digest) => this.#commits.result(digest, true),
+    };
+    this.notes = new LocalNotes({
+      ...{ ...parts, commits: this.commits },
+      places: {
+        ...this.#places,
+        find: (key) => {
+          this.#refuseWhenClosed();
+          return catalog.find(key);
+        },
+      },
+      run: (write) => {
+        this.#refuseWhenClosed();
+        return this.#tracked(write());
+      },
+      deleteRows: (keys, spared) => this.#delete(keys, spared),
+    });
+  }
+
+  /** Whoever moves a blob has to wait for its commit, and the other way round. */
+  get commits(): CommitQueue {
+    return this.#commits.queue;
+  }
+
+  #refuseWhenClosed(): void {
+    if (this.#closing !== undefined) throw new CairnError('unavailable', 'the store is closed');
+  }
+
+  #findBlob(hash: BlobHash): BlobRow | undefined {
+    this.#refuseWhenClosed();
+    return unlessNote(this.#parts.catalog.find(hash));
+  }
+
+  async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    const stats = await this.#parts.catalog.stat(hashes, options);
+    for (let index = 0; index < stats.length; index++) {
+      if (stats[index] === undefined && isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
+    }
+    return stats;
+  }
+
+  open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return openBlob(this.#places, hash);
+  }
+
+  readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    return readBlobNow(this.#places, hash, () => this.#findBlob(hash), target);
+  }
+
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    this.#parts.syncFailure.refuseWrites();
+    return this.#tracked(this.#write(source, options));
+  }
+
+  /** Makes `close` wait for the write. */
+  async #tracked<T>(writing: Promise<T>): Promise<T> {
+    this.#writes.add(writing);
+    try {
+      return await writing;
+    } finally {
+      this.#writes.delete(writing);
+    }
+  }
+
+  writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    return this.#writeMany(blobs, options, false);
+  }
+
+  async #writeMany(
+    blobs: readonly NamedBlob[],
+    { signal, part, copiesMin }: WriteManyOptions = {},
+    areVerified: boolean,
+  ): Promise<(WriteResult | CairnError)[]> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, { copiesMin });
+    const parts = {
+      ...this.#parts,
+      commits: this.commits,
+      turns: this.#turns,
+      signal,
+      part,
+      areVerified,
+      appear: (digest: Digest, place: RecordPlace) => this.#commits.appear(digest, place, { large: false, part }),
+      writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, part }),
+    };
+    const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
+    const write = async () => {
+      if (part) await this.#parts.allow('parts');
+      return new BatchWriter(parts, blobs).run();
+    };
+    return this.#tracked(this.#lookForRoom(bytes, write));
+  }
+
+  #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
+    const bytes = source instanceof Uint8Array ? source.length : (options.expect?.size ?? options.size ?? 0);
+    return this.#lookForRoom(bytes, () => writeSource(this.#committer, this.#parts.files.temporary, source, options));
+  }
+
+  /** If the disk was full, first finds out whether it has room again; a store of limited size lets other blobs go. */
+  #lookForRoom<T>(bytes: number, write: () => Promise<T>): Promise<T> {
+    const { reserve, quota } = this.#parts;
+    const making = reserve.isFull ? reserve.refill() : quota?.makeRoom(bytes);
+    return making === undefined ? write() : making.then(write);
+  }
+
+  #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
+    this.#parts.quota?.want(hash);
+    const row = this.#parts.catalog.find(hash);
+    const stopWaiting = this.commits.whenStored(hash, callback);
+    if (row !== undefined && !isHidden(row, { kept: true })) callback(toDigest(hash, row.size));
+    return stopWaiting;
+  }
+
+  async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
+    if (this.#closing === undefined) await this.#tracked(quarantine(this.#parts, hash, copy, err));
+  }
+
+  delete(hashes: readonly BlobHash[], { partsOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
+    const spares = ({ note, part }: BlobRow) => note === true || (partsOnly === true && !part);
+    return this.#delete(hashes, { spares, isHeld });
+  }
+
+  /** Deletes those of the blobs that are kept for their own sake, and that the quota can do without. */
+  evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
+    const spares = ({ note, part }: BlobRow) => note === true || part === true;
+    return this.#delete(hashes, { spares, isHeld: (hash) => this.#parts.quota?.isWanted(hash) === true });
+  }
+
+  async #delete(hashes: readonly BlobHash[], spared: Spared): Promise<boolean[]> {
+    this.#refuseWhenClosed();
+    this.#parts.syncFailure.refuseWrites();
+    return this.#tracked(this.#deletions.delete(hashes, spared));
+  }
+
+  async list(options: ListOptions): Promise<Digest[]> {
+    this.#refuseWhenClosed();
+    assert(options.limit > 0, 'a list has room for something');
+    return this.#parts.catalog.list(options);
+  }
+
+  async usage(): Promise<StoreUsage> {
+    this.#refuseWhenClosed();
+    const { blobs, bytes } = this.#parts.catalog.usage;
+    return { blobs, bytes };
+  }
+
+  /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */
+  get damagedCount(): number {
+    return this.#parts.catalog.usage.damaged;
+  }
+
+  /** The blobs that `damagedCount` counts, in order of hash. Reads the whole index. */
+  async listDamaged(options: ListOptions): Promise<Digest[]> {
+    this.#refuseWhenClosed();
+    return this.#parts.catalog.list({ ...options, damagedOnly: true });
+  }
+
+  /** Reads all of a blob and checks it against its hash. Leaves the open files alone that are kept for readers. */
+  verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+    const { openFiles } = this.#parts;
+    const apart: BlobPlaces['openFiles'] = {
+      find: () => undefined,
+      add: (file, row, _isCurrent, damaged) => openFiles.add(file, row, false, damaged),
+    };
+    return verifyBlob({ ...this.#places, openFiles: apart }, hash, onRead);
+  }
+
+  /** Bytes of all blobs and notes. */
+  get liveBytes(): number {
+    const { bytes, noteBytes } = this.#parts.catalog.usage;
+    return bytes + noteBytes;
+  }
+
+  /** Whether the blob is there at this moment, damaged or not. */
+  has(hash: BlobHash): boolean {
+    return isEmptyBlob(hash) || unlessNote(this.#parts.catalog.find(hash)) !== undefined;
+  }
+
+  /** What the log takes up beside them. */
+  deadBytes(): number {
+    const { log, catalog } = this.#parts;
+    return log.segments().reduce((sum, { id, bytes }) => sum + bytes - catalog.usage.blobBytes(id), 0);
+  }
+
+  /** Gives back the space of what was deleted, where that is worth it. */
+  compact(): Promise<void> {
+    return this.#parts.keepUp();
+  }
+
+  /** Gives up the disk reserve, for writes that cannot wait. */
+  makeRoom(): Promise<void> {
+    return this.#parts.reserve.lend();
+  }
+
+  /** Changes whenever a blob is hidden by a delete, or found damaged. While it stays the same, all blobs that were there still are. */
+  get deletedCount(): number {
+    return this.#parts.catalog.deletedCount;
+  }
+
+  /** `onChange` gets every change that concerns readers of the store's files. */
+  watch(onChange: (change: SharedChange) => void): void {
+    this.#parts.watchers.add(onChange);
+  }
+
+  /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
+  share(onChange: (change: SharedChange) => void): StoreShare {
+    const { catalog, directory, logDirectory, durability, reserve, watchers, files } = this.#parts;
+    this.watch(onChange);
+    const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
+    const table = catalog.table.share(onMove);
+    const temporaryPrefix = `thread${++this.#sharesCount}-`;
+    const commits = new Set<Promise<unknown>>();
+    const counted = <T>(commit: Promise<T>) => {
+      const forget = () => commits.delete(commit);
+      commits.add(commit);
+      commit.then(forget, forget);
+      return commit;
+    };
+    const owner = serveThreads({
+      ...{ ...this.#parts, store: this, notes: this.notes },
+      refuseWhenClosed: () => this.#refuseWhenClosed(),
+      commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
+      commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),
+      whenStored: (hash, callback) => this.#whenStored(hash, callback),
+      damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
+    });
+    return {
+      parts: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
+      owner,
+      async end() {
+        watchers.delete(onChange);
+        catalog.table.unshare(onMove);
+        await Promise.allSettled([...commits]);
+        await files.temporary.removeWithPrefix(temporaryPrefix);
+      },
+    };
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    await Promise.allSettled([...this.#writes]);
+    await this.#parts.openFiles.close();
+    await this.#parts.shutDown();
+  }
+}

@@ -1,0 +1,173 @@
+// A `BlobStore` in memory: for tests, and as the plainest example of the interface.
+
+import { Interruptible, refuseWhenCanceled } from '../../base/async/interruptible.js';
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import { concatBytes } from '../../base/bytes.js';
+import { type BlobHash, type Digest, emptyDigest, hashHex } from '../../base/digest.js';
+import { assert, CairnError } from '../../base/errors.js';
+import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
+import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
+import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { writeEach } from '../../base/write-each.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+
+interface Held {
+  readonly digest: Digest;
+  readonly bytes: Uint8Array;
+  readonly part?: true | undefined;
+}
+
+const emptyHex = hashHex(emptyDigest.hash);
+const emptyBlob: Held = { digest: emptyDigest, bytes: new Uint8Array(0) };
+
+export class MemoryStore implements BlobStore {
+  readonly #blobs = new Map<string, Held>();
+  readonly #writes = new Set<Promise<WriteResult>>();
+  #closed = false;
+
+  #find(hash: BlobHash): Held | undefined {
+    const hex = hashHex(hash);
+    return hex === emptyHex ? emptyBlob : this.#blobs.get(hex);
+  }
+
+  #refuseWhenClosed(): void {
+    if (this.#closed) throw new CairnError('unavailable', 'the store is closed');
+  }
+
+  async stat(hashes: readonly BlobHash[], { kept, copiesMin }: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, { copiesMin });
+    return hashes.map((hash) => {
+      const held = this.#find(hash);
+      return held === undefined || (kept && held.part) ? undefined : { size: held.digest.size };
+    });
+  }
+
+  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.#refuseWhenClosed();
+    const held = this.#find(hash);
+    return held && new MemoryHandle(held);
+  }
+
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    const write = this.#write(source, options);
+    this.#writes.add(write);
+    try {
+      return await write;
+    } finally {
+      this.#writes.delete(write);
+    }
+  }
+
+  async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    this.#refuseWhenClosed();
+    return writeEach(this, blobs, options);
+  }
+
+  async #write(source: BlobSource, { expect, signal, part }: WriteOptions): Promise<WriteResult> {
+    const bytes = await collect(source, expect, signal);
+    const digest = digestBlob(bytes);
+    checkExpected(expect, digest);
+    refuseWhenCanceled(signal);
+    const held = this.#find(digest.hash);
+    const existed = held !== undefined && (part || !held.part) === true;
+    if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, part });
+    return { digest, existed, durability: 'memory' };
+  }
+
+  async delete(hashes: readonly BlobHash[], { partsOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
+    this.#refuseWhenClosed();
+    const mayGo = (hash: BlobHash) => (!partsOnly || this.#find(hash)?.part === true) && !isHeld?.(hash);
+    return hashes.map((hash) => mayGo(hash) && this.#blobs.delete(hashHex(hash)));
+  }
+
+  async list({ after, limit, partsOnly }: ListOptions): Promise<Digest[]> {
+    this.#refuseWhenClosed();
+    const from = after === undefined ? '' : hashHex(after);
+    const later = [...this.#blobs].filter(([hex, { part }]) => hex > from && (part || !partsOnly)).sort();
+    return later.slice(0, limit).map(([, { digest }]) => digest);
+  }
+
+  async usage(): Promise<StoreUsage> {
+    this.#refuseWhenClosed();
+    let bytes = 0;
+    for (const held of this.#blobs.values()) bytes += held.digest.size;
+    return { blobs: this.#blobs.size, bytes };
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    await Promise.allSettled(this.#writes);
+  }
+}
+
+class MemoryHandle implements BlobHandle {
+  readonly localPath = undefined;
+  readonly #held: Held;
+  #closed = false;
+
+  constructor(held: Held) {
+    this.#held = held;
+  }
+
+  get digest(): Digest {
+    return this.#held.digest;
+  }
+
+  async read({ start, end }: ByteRange): Promise<Uint8Array> {
+    assert(!this.#closed, 'a closed handle is not read');
+    assert(start >= 0 && start <= end && end <= this.digest.size, `${start}–${end} lies inside the blob`);
+    assert(end - start <= limits.readBytesMax, 'a read is at most readBytesMax long');
+    return this.#held.bytes.slice(start, end);
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+  }
+}
+
+/** Copies the bytes of a source. Fails as soon as there are more than expected, or the signal is raised. */
+async function collect(
+  source: BlobSource,
+  expect: ExpectedBlob | undefined,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array> {
+  refuseWhenCanceled(signal);
+  if (source instanceof Uint8Array) return new Uint8Array(source);
+  const reader = new Interruptible(source);
+  const cancel = () =>
+    reader.interrupt(new CairnError('canceled', 'the write was canceled', { cause: signal?.reason }));
+  signal?.addEventListener('abort', cancel);
+  try {
+    const pieces: Uint8Array[] = [];
+    let size = 0;
+    for (let piece = await reader.next(); piece !== undefined; piece = await reader.next()) {
+      size += piece.length;
+      if (expect?.size !== undefined && size > expect.size) {
+        throw new CairnError('digest_mismatch', `expected ${expect.size} bytes, got more`);
+      }
+      // Not by `slice`, which shares memory when the piece is a `Buffer`.
+      pieces.push(new Uint8Array(piece));
+    }
+    return concatBytes(pieces);
+  } finally {
+    signal?.removeEventListener('abort', cancel);
+    reader.abandon();
+  }
+}

@@ -1,0 +1,149 @@
+// A `BlobStore` that tells an observer about each operation on the store behind it. It knows no metrics library: whoever
+// composes the server turns reports into counters.
+
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { ForwardingStore } from '../../base/forwarding-store.js';
+import type { ByteRange } from '../../base/range.js';
+
+export interface StoreOperation {
+  readonly name: 'stat' | 'open' | 'read' | 'write' | 'write_many' | 'delete' | 'list' | 'usage';
+  /** From the call to its answer, by the monotonic clock; a write's time includes waiting for its source. */
+  readonly milliseconds: number;
+  /** For many blobs written at once, the code of the first one that failed. */
+  readonly outcome: ErrorCode | 'ok';
+  /** Bytes of blobs carried: what a read answered, the sizes of blobs written; 0 for everything else and on failure. */
+  readonly bytes: number;
+  /** Blobs that somebody looked for, to read them or to know whether they are there. */
+  readonly found: number;
+  readonly missing: number;
+}
+
+/** What the answer to an operation tells of it. */
+type Outcome = Pick<StoreOperation, 'outcome' | 'bytes' | 'found' | 'missing'>;
+
+const nothing: Outcome = { outcome: 'ok', bytes: 0, found: 0, missing: 0 };
+
+export interface MeteredStoreParts {
+  readonly store: BlobStore;
+  readonly clock: Clock;
+  /** Called once as each operation ends, before its caller learns of it. Must not throw. */
+  readonly observe: (operation: StoreOperation) => void;
+}
+
+export class MeteredStore extends ForwardingStore {
+  readonly #parts: MeteredStoreParts;
+
+  constructor(parts: MeteredStoreParts) {
+    super(parts.store);
+    this.#parts = parts;
+  }
+
+  async #metered<T>(
+    name: StoreOperation['name'],
+    run: () => Promise<T>,
+    outcomeOf: (answer: T) => Outcome = () => nothing,
+  ): Promise<T> {
+    const { clock, observe } = this.#parts;
+    const start = clock.monotonic();
+    let answer: T;
+    try {
+      answer = await run();
+    } catch (error) {
+      observe({ ...nothing, name, milliseconds: clock.monotonic() - start, outcome: errorCode(error) });
+      throw error;
+    }
+    const milliseconds = clock.monotonic() - start;
+    observe({ name, milliseconds, ...outcomeOf(answer) });
+    return answer;
+  }
+
+  override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+    return this.#metered(
+      'stat',
+      () => super.stat(hashes, options),
+      (stats) => {
+        let missing = 0;
+        for (const stat of stats) if (stat === undefined) missing++;
+        return { ...nothing, found: stats.length - missing, missing };
+      },
+    );
+  }
+
+  override async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    const handle = await this.#metered(
+      'open',
+      () => super.open(hash),
+      (opened) => (opened === undefined ? oneMissing : oneFound),
+    );
+    if (handle === undefined) return undefined;
+    const read = (range: ByteRange, scratch?: Uint8Array) =>
+      this.#metered(
+        'read',
+        () => handle.read(range, scratch),
+        (bytes) => ({ ...nothing, bytes: bytes.length }),
+      );
+    return { digest: handle.digest, localPath: handle.localPath, read, close: () => handle.close() };
+  }
+
+  /** Counts as a read if it was one. If not, the blob is opened next. */
+  override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    const { clock, observe } = this.#parts;
+    const start = clock.monotonic();
+    const bytes = super.readNow(hash, target);
+    if (bytes === undefined) return undefined;
+    const milliseconds = clock.monotonic() - start;
+    observe({ name: 'read', milliseconds, outcome: 'ok', bytes, found: 1, missing: 0 });
+    return bytes;
+  }
+
+  override write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
+    return this.#metered(
+      'write',
+      () => super.write(source, options),
+      (result) => ({ ...nothing, bytes: result.digest.size }),
+    );
+  }
+
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    return this.#metered(
+      'write_many',
+      () => super.writeMany(blobs, options),
+      (answers) => ({
+        ...nothing,
+        outcome: answers.find((answer) => answer instanceof CairnError)?.code ?? 'ok',
+        bytes: answers.reduce((sum, answer) => (answer instanceof CairnError ? sum : sum + answer.digest.size), 0),
+      }),
+    );
+  }
+
+  override delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    return this.#metered('delete', () => super.delete(hashes, options));
+  }
+
+  override list(options: ListOptions): Promise<Digest[]> {
+    return this.#metered('list', () => super.list(options));
+  }
+
+  override usage(): Promise<StoreUsage> {
+    return this.#metered('usage', () => super.usage());
+  }
+}
+
+const oneFound: Outcome = { ...nothing, found: 1 };
+const oneMissing: Outcome = { ...nothing, missing: 1 };

@@ -1,0 +1,192 @@
+// Opens a data directory as a `LocalStore`: takes its lock, recovers what it holds, and starts its
+// upkeep. Closing it brings the index up to date and saves the table, so that the next opening is fast.
+
+import { join } from 'node:path';
+import type { Durability } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Quota } from '../../base/quota.js';
+import type { Random } from '../../base/random.js';
+import { DiskReserve } from '../../lib/log/disk-reserve.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import type { DamagedStretch } from '../../lib/log/scanner.js';
+import { Compactor } from './compactor.js';
+import { LargeFiles } from './files/large-files.js';
+import { OpenLargeFiles } from './files/open-large-files.js';
+import { LocalStore } from './local-store.js';
+import type { SharedChange } from './main-thread-store.js';
+import { type Recovered, recover, tablePath } from './recovery.js';
+import type { IndexHome } from './rows/index-db.js';
+import { saveTable } from './rows/table-file.js';
+import { type NewerRecords, openStoreFile } from './store-file.js';
+import type { StoreReport } from './store-report.js';
+import { SyncFailure } from './sync-failure.js';
+import { Upkeep } from './upkeep.js';
+
+export interface LocalStoreOptions {
+  readonly directory: string;
+  readonly fs: FileSystem;
+  readonly index: IndexHome;
+  readonly durability: Durability;
+  readonly segmentBytesTarget: number;
+  /** Memory for the rows of blobs; those that do not fit are looked up in the index. */
+  readonly indexMemoryBytes: number;
+  /** Changes after which the table may be worth saving, so that an unclean stop costs little. */
+  readonly tableSaveChangesMin: number;
+  /** Pause between rounds of index writing and compaction. */
+  readonly maintenanceIntervalMilliseconds: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Called once, when the store takes no more writes because the disk failed to make something durable. */
+  readonly onSyncFailure?: (() => void) | undefined;
+  /** Called when the disk becomes full, so that nothing new is stored, and when it has room again. */
+  readonly onFull?: ((isFull: boolean) => void) | undefined;
+  /** Bounds the space that the store takes up; undefined: the disk does. */
+  readonly quota?: Quota | undefined;
+  readonly report: StoreReport;
+}
+
+/** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
+export async function openLocalStore(options: LocalStoreOptions): Promise<LocalStore> {
+  const { directory, fs, random, report } = options;
+  await fs.makeDirectory(directory);
+  const storeFile = await openStoreFile({ fs, directory, random });
+  try {
+    const watchers = new Set<(change: SharedChange) => void>();
+    const reserve = await DiskReserve.open({
+      fs,
+      directory,
+      random,
+      onFull: (isFull) => {
+        if (isFull) report('error', 'the disk is full: nothing new is stored until it has room', { directory });
+        else report('info', 'the disk has room again', { directory });
+        options.onFull?.(isFull);
+        for (const watcher of watchers) watcher({ kind: 'full', isFull });
+      },
+    });
+    const files = await LargeFiles.open(fs, random, directory, () => reserve.refuseWhenFull());
+    const syncFailure = new SyncFailure((err) => {
+      report('error', 'the store takes no more writes', { err });
+      options.onSyncFailure?.();
+    });
+    const openFiles = new OpenLargeFiles(options.clock);
+    const log = {
+      ...options,
+      onRemoved: (segment: number) => {
+        openFiles.forgetSegment(segment);
+        for (const watcher of watchers) watcher({ kind: 'segment-removed', segment });
+      },
+      directory: logDirectory(directory),
+      segmentBytesTarget: await segmentBytesFor(options),
+      onSyncFailure: (error: CairnError) => syncFailure.set(error),
+      onDamage: (stretch: DamagedStretch) => report('error', 'a stretch of the log is damaged', { ...stretch }),
+    };
+    const recovered = await recover({ ...options, files, log, syncFailure, reserve });
+    const release = async () => {
+      await reserve.close();
+      await storeFile.release();
+    };
+    const allow = (records: NewerRecords) => storeFile.allow(records);
+    return assemble(options, { files, openFiles, syncFailure, reserve, watchers, recovered, allow, release });
+  } catch (error) {
+    await storeFile.release();
+    throw error;
+  }
+}
+
+/** Compaction copies a segment before it removes it, so on a small disk segments must be small. */
+async function segmentBytesFor({ fs, directory, segmentBytesTarget, quota }: LocalStoreOptions): Promise<number> {
+  const diskBytes = (await fs.space(directory)).totalBytes || Number.POSITIVE_INFINITY;
+  const totalBytes = Math.min(diskBytes, quota?.bytesMax ?? diskBytes);
+  if (totalBytes === Number.POSITIVE_INFINITY) return segmentBytesTarget;
+  const bytes = Math.max(limits.segmentBytesMin, Math.floor(totalBytes / limits.segmentDiskParts));
+  return Math.min(segmentBytesTarget, bytes);
+}
+
+function logDirectory(directory: string): string {
+  return join(directory, 'log');
+}
+
+interface Assembly {
+  readonly files: LargeFiles;
+  readonly openFiles: OpenLargeFiles;
+  readonly syncFailure: SyncFailure;
+  readonly reserve: DiskReserve;
+  readonly watchers: Set<(change: SharedChange) => void>;
+  readonly recovered: Recovered;
+  readonly allow: (records: NewerRecords) => Promise<void>;
+  readonly release: () => Promise<void>;
+}
+
+function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
+  const { files, openFiles, syncFailure, reserve, watchers, recovered, allow, release } = assembly;
+  const { index, log, catalog, lagging } = recovered;
+  const { directory, fs, durability, clock, quota, report } = options;
+  const stop = async () => {
+    await upkeep.stop();
+    let isIndexed = false;
+    try {
+      if (!syncFailure.isSet) isIndexed = await unlessFull(() => catalog.flush());
+    } finally {
+      await log.close().finally(() => index.close());
+    }
+    if (syncFailure.isSet) return;
+    await files.syncRemovals();
+    // If files are left over, the table must not say that the stop was clean: then the next opening would not sweep them.
+    const path = tablePath(directory, files.hasLeftovers ? 'none' : 'clean');
+    const save = () => catalog.saveMemory((source) => saveTable(fs, path, source));
+    const isSaved = isIndexed && (await unlessFull(save));
+    if (isSaved && !files.hasLeftovers) await fs.remove(tablePath(directory, 'none'));
+  };
+  /** Does work that only makes the next opening faster, and that a full disk may prevent. Returns whether it was done. */
+  const unlessFull = async (work: () => Promise<unknown>): Promise<boolean> => {
+    try {
+      await work();
+      return true;
+    } catch (err) {
+      if (errorCode(err) !== 'no_space') throw err;
+      report('warn', 'the disk is full: the next start takes longer', { err });
+      return false;
+    }
+  };
+  const shutDown = async () => {
+    try {
+      await stop();
+    } finally {
+      await release();
+    }
+  };
+  const store = new LocalStore({
+    fs,
+    directory,
+    logDirectory: logDirectory(directory),
+    watchers,
+    log,
+    catalog,
+    files,
+    openFiles,
+    durability,
+    lagging,
+    syncFailure,
+    reserve,
+    quota,
+    report,
+    allow,
+    keepUp: () => upkeep.runNow(),
+    shutDown,
+  });
+  // Small segments never have that much to give.
+  const gainBytesMin = Math.min(limits.compactionGainBytesMin, options.segmentBytesTarget / 16);
+  const compactor = new Compactor({ log, catalog, commits: store.commits, reserve, quota, gainBytesMin });
+  const upkeep = new Upkeep({
+    catalog,
+    compactor,
+    reserve,
+    save: (source) => saveTable(fs, tablePath(directory, 'none'), source),
+    clock,
+    intervalMilliseconds: options.maintenanceIntervalMilliseconds,
+    report,
+  });
+  return store;
+}

@@ -1,0 +1,202 @@
+// The parents of blobs' trees, which slices are made from. Those of a large blob are computed when they are first needed and kept
+// in `outboards/<64 hex>`. The files are derived data: they are not synced, may be deleted at any time, and are trusted by nobody,
+// since `SliceEncoder` checks every parent and has wrong ones computed again. Several threads may use one directory.
+
+import { join } from 'node:path';
+import { unlessCanceled } from '../../../base/async/interruptible.js';
+import { Places } from '../../../base/async/semaphore.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import {
+  type BlobHash,
+  type Digest,
+  formatHash,
+  hashHex,
+  hashKey,
+  isHashText,
+  parseHash,
+} from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { Random } from '../../../base/random.js';
+import type { ByteRange } from '../../../base/range.js';
+import { allParentsBytes, computeParents, type ParentsJob } from '../../../lib/blake3/slice/compute-parents.js';
+import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
+import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
+import type { FileSystem } from '../../../lib/log/file-system.js';
+import { TemporaryFiles } from '../files/temporary-files.js';
+import { StoredParents } from './stored-parents.js';
+
+export interface OpenParents extends Parents {
+  close(): Promise<void>;
+}
+
+export interface OutboardsHome {
+  readonly fs: FileSystem;
+  /** The store's data directory. */
+  readonly directory: string;
+  readonly random: Random;
+  /** As in `SharedParts`; absent in the main thread. */
+  readonly temporaryPrefix?: string;
+}
+
+export class Outboards {
+  readonly #store: BlobStore;
+  readonly #home: OutboardsHome | undefined;
+  /** Files being made, by blob, and those that wait for their turn. */
+  readonly #making = new Map<string, Promise<void>>();
+  readonly #files = new Places(limits.outboardFilesUnderWayCountMax);
+  readonly #inMemory = new Places(limits.outboardsInMemoryUnderWayCountMax);
+  /** Files that stay open for later slices, each used by nobody, the longest unused first. */
+  readonly #idle: { readonly key: string; readonly parents: StoredParents }[] = [];
+  #sweeping: Promise<void> = Promise.resolve();
+  #isClosed = false;
+
+  /** Without a home, all parents are computed for every slice. */
+  constructor(store: BlobStore, home?: OutboardsHome) {
+    this.#store = store;
+    this.#home = home;
+  }
+
+  /**
+   * The parents of a stored blob. The first call for a large one reads all of it; where others wait for the same, the signal ends
+   * this call alone. `corrupt` when the blob's bytes do not match its digest.
+   */
+  async open(digest: Digest, signal?: AbortSignal): Promise<OpenParents> {
+    const home = this.#home;
+    const computed = () =>
+      unlessCanceled(
+        this.#inMemory.run(() => this.#compute(digest)),
+        signal,
+      );
+    if (home === undefined || digest.size <= limits.outboardlessBlobBytesMax) return computed();
+    try {
+      return await this.#openStored(home, digest, signal);
+    } catch (error) {
+      const fits = allParentsBytes(digest.size) <= limits.outboardInMemoryBytesMax;
+      if (errorCode(error) === 'no_space' && fits) return computed();
+      throw error;
+    }
+  }
+
+  async #openStored(home: OutboardsHome, digest: Digest, signal: AbortSignal | undefined): Promise<OpenParents> {
+    const key = hashKey(digest.hash);
+    const at = this.#idle.findLastIndex((idle) => idle.key === key);
+    const parents =
+      at >= 0
+        ? this.#idle.splice(at, 1)[0]!.parents
+        : new StoredParents({
+            fs: home.fs,
+            path: pathOf(home, digest.hash),
+            make: (signal) => unlessCanceled(this.#make(home, digest), signal),
+          });
+    await parents.open(signal);
+    return {
+      read: (index) => parents.read(index),
+      renew: (index) => parents.renew(index),
+      close: () => this.#keep(key, parents),
+    };
+  }
+
+  async #keep(key: string, parents: StoredParents): Promise<void> {
+    if (parents.isOpen) this.#idle.push({ key, parents });
+    if (this.#isClosed || this.#idle.length > limits.idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
+  }
+
+  /** For a blob that was deleted: closes files that would keep their space on the disk. */
+  async forget(hash: BlobHash): Promise<void> {
+    const key = hashKey(hash);
+    const forgotten = this.#idle.filter((idle) => idle.key === key);
+    for (const idle of forgotten) this.#idle.splice(this.#idle.indexOf(idle), 1);
+    await Promise.all(forgotten.map(({ parents }) => parents.close()));
+  }
+
+  async #compute(digest: Digest): Promise<OpenParents> {
+    const all = new Uint8Array(allParentsBytes(digest.size));
+    const read = (index: number) => all.subarray(index * parentBytes, (index + 1) * parentBytes);
+    if (all.length > 0) await this.#run(digest, async (parents, index) => all.set(parents, index * parentBytes));
+    return { read, renew: async (index) => read(index), close: async () => {} };
+  }
+
+  /** Makes the file, or waits until it is made for another call. */
+  #make(home: OutboardsHome, digest: Digest): Promise<void> {
+    const key = hashKey(digest.hash);
+    let making = this.#making.get(key);
+    if (making === undefined) {
+      making = this.#files.run(() => this.#makeFile(home, digest)).finally(() => this.#making.delete(key));
+      this.#making.set(key, making);
+    }
+    return making;
+  }
+
+  async #makeFile(home: OutboardsHome, digest: Digest): Promise<void> {
+    const { fs, directory, random } = home;
+    const temporary = new TemporaryFiles(fs, random, directory, undefined, home.temporaryPrefix);
+    const file = await temporary.create();
+    const path = pathOf(home, digest.hash);
+    try {
+      await this.#run(digest, (parents, index) => file.write([parents], index * parentBytes));
+      await file.close();
+      await fs.makeDirectory(directoryOf(home));
+      await fs.rename(file.path, path);
+    } catch (error) {
+      await temporary.remove(file);
+      throw error;
+    }
+    // If the blob was deleted meanwhile, `remove` may have come too early.
+    const [stat] = await this.#store.stat([digest.hash]);
+    if (stat === undefined) await fs.remove(path);
+  }
+
+  /** Computes all parents of a blob. */
+  async #run(digest: Digest, write: ParentsJob['write']): Promise<void> {
+    const handle = await this.#store.open(digest.hash);
+    if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(digest.hash)}`);
+    const scratch = new Uint8Array(Math.min(digest.size, limits.readBytesMax));
+    const read = (range: ByteRange) => {
+      if (this.#isClosed) throw new CairnError('unavailable', 'the server is stopping');
+      return handle.read(range, scratch);
+    };
+    try {
+      await computeParents(await SubtreeHasher.load(), { digest, read, write });
+    } finally {
+      await handle.close();
+    }
+  }
+
+  /** For a blob that was deleted: removes its file, for all threads. */
+  async remove(hash: BlobHash): Promise<void> {
+    await this.forget(hash);
+    if (this.#home !== undefined) await this.#home.fs.remove(pathOf(this.#home, hash));
+  }
+
+  /** Removes files of blobs that are gone, in the background: a process that was killed may have left some. */
+  sweep(): void {
+    if (this.#home === undefined) return;
+    // What goes wrong here is tried again at the next start.
+    this.#sweeping = this.#sweep(this.#home).catch(() => {});
+  }
+
+  async #sweep(home: OutboardsHome): Promise<void> {
+    const names = (await home.fs.list(directoryOf(home))).filter(isHashText);
+    for (let start = 0; start < names.length && !this.#isClosed; start += limits.batchItemsCountMax) {
+      const hashes = names.slice(start, start + limits.batchItemsCountMax).map(parseHash);
+      const stats = await this.#store.stat(hashes);
+      for (const [at, stat] of stats.entries()) if (stat === undefined) await this.remove(hashes[at]!);
+    }
+  }
+
+  /** Ends the work under way. To be called before the store is closed. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([this.#files.settled(), this.#inMemory.settled(), this.#sweeping]);
+    await Promise.all(this.#idle.splice(0).map(({ parents }) => parents.close()));
+  }
+}
+
+function directoryOf({ directory }: OutboardsHome): string {
+  return join(directory, 'outboards');
+}
+
+function pathOf(home: OutboardsHome, hash: BlobHash): string {
+  return join(directoryOf(home), hashHex(hash));
+}

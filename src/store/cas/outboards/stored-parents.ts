@@ -1,0 +1,72 @@
+// The parents of one blob, read from their file page by page. A file that is missing is made first.
+
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
+import { parentBytes } from '../../../lib/blake3/slice/subtree-hasher.js';
+import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
+
+export interface StoredParentsParts {
+  readonly fs: FileSystem;
+  readonly path: string;
+  /** Makes the file anew. The signal ends the wait for it. */
+  readonly make: (signal: AbortSignal | undefined) => Promise<void>;
+}
+
+export class StoredParents implements Parents {
+  readonly #parts: StoredParentsParts;
+  #file: OpenFile | undefined;
+  #signal: AbortSignal | undefined;
+  readonly #page = new Uint8Array(limits.outboardPageBytes);
+  /** The page's offset in the file. */
+  #pageStart = Number.POSITIVE_INFINITY;
+
+  constructor(parts: StoredParentsParts) {
+    this.#parts = parts;
+  }
+
+  get isOpen(): boolean {
+    return this.#file !== undefined;
+  }
+
+  /** To be called before the first `read`, and again by the next user of a file that is still open. */
+  async open(signal: AbortSignal | undefined): Promise<void> {
+    this.#signal = signal;
+    if (!this.isOpen && !(await this.#openFile())) await this.#openNew();
+  }
+
+  /** In memory that the next call may overwrite. Zeros behind the end of the file, which are no parent of anything. */
+  read(index: number): Uint8Array | Promise<Uint8Array> {
+    const start = index * parentBytes;
+    const at = start - this.#pageStart;
+    if (at >= 0 && at < this.#page.length) return this.#page.subarray(at, at + parentBytes);
+    this.#page.fill(0);
+    this.#pageStart = start;
+    const first = this.#page.subarray(0, parentBytes);
+    if (this.#file!.readNow?.(this.#page, start) !== undefined) return first;
+    return this.#file!.read(this.#page, start).then(() => first);
+  }
+
+  async renew(index: number): Promise<Uint8Array> {
+    await this.close();
+    await this.#openNew();
+    return this.read(index);
+  }
+
+  async #openNew(): Promise<void> {
+    await this.#parts.make(this.#signal);
+    if (!(await this.#openFile())) throw new CairnError('not_found', 'the blob was deleted meanwhile');
+  }
+
+  async #openFile(): Promise<boolean> {
+    this.#pageStart = Number.POSITIVE_INFINITY;
+    this.#file = await this.#parts.fs.open(this.#parts.path, 'read');
+    return this.isOpen;
+  }
+
+  async close(): Promise<void> {
+    const file = this.#file;
+    this.#file = undefined;
+    await file?.close();
+  }
+}

@@ -1,0 +1,38 @@
+// Sets a damaged copy of a blob aside: the blob counts as missing until it is stored again, which replaces the copy. Its
+// undamaged parts can be read until then.
+
+import { type BlobHash, formatHash } from '../../base/digest.js';
+import type { Log } from '../../lib/log/log.js';
+import type { LogPosition } from '../../lib/log/record.js';
+import { quarantineRecord, quarantineRecordBytes } from './rows/blob-records.js';
+import type { Catalog } from './rows/catalog.js';
+import type { StoreReport } from './store-report.js';
+
+export interface QuarantineParts {
+  readonly log: Log;
+  readonly catalog: Catalog;
+  readonly report: StoreReport;
+}
+
+/**
+ * Marks the copy at once. The record that says so only serves the next
+ * start, so the store goes on if it cannot be written. Never rejects.
+ */
+export async function quarantine(
+  { log, catalog, report }: QuarantineParts,
+  hash: BlobHash,
+  { segment, offset }: LogPosition,
+  err: unknown,
+): Promise<void> {
+  if (!catalog.markDamaged(hash, { segment, offset })) return;
+  const blob = formatHash(hash);
+  report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
+  try {
+    await log.waitForRoom();
+    await log.append(quarantineRecord(hash, { segment, offset }), (place) =>
+      catalog.usage.addTombstone(place.segment, quarantineRecordBytes()),
+    );
+  } catch (err) {
+    report('warn', 'the next start may take a damaged blob for a whole one', { blob, err });
+  }
+}

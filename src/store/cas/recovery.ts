@@ -1,0 +1,374 @@
+// Finds out which blobs there are when a store is opened. First it loads the saved table or, without one,
+// the rows of the index. Then it replays the log from the position that these belong to. The log decides: if
+// the index is damaged, or ahead of the log, it is deleted, and the whole log is replayed. At the end, rows
+// are dropped that cannot be right: those into segments that compaction has removed while the index lost its
+// last writes, and those of large files that were promised in memory only and did not reach the disk.
+//
+// The saved table may be older than the index. Log records between their two positions are in the index
+// already, so they change only the table. Later records are new to both. Before such a change the blob's row
+// is taken from the index, so that the sums over the index's rows stay right.
+
+import { basename, join } from 'node:path';
+import { type Digest, formatHash, hashKey } from '../../base/digest.js';
+import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import type { DiskReserve } from '../../lib/log/disk-reserve.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { Log, type LogParts, type RecordReader } from '../../lib/log/log.js';
+import { isBefore, type LogPosition, type ScannedRecord } from '../../lib/log/record.js';
+import { parseSegmentFileName } from '../../lib/log/segment.js';
+import { LaggingFiles } from './files/lagging-files.js';
+import { LargeFile } from './files/large-file.js';
+import type { LargeFileName, LargeFiles } from './files/large-files.js';
+import { isSameRow, recordAt } from './files/open-blob.js';
+import { BlobFilter } from './rows/blob-filter.js';
+import { blobRecordBytes, decodeBlobRecord, rowOf } from './rows/blob-records.js';
+import { type BlobRow, BlobTable } from './rows/blob-table.js';
+import { Catalog } from './rows/catalog.js';
+import type { IndexDb, IndexHome } from './rows/index-db.js';
+import { MemoryRows, sharesOf } from './rows/memory-rows.js';
+import { SegmentUsage } from './rows/segment-usage.js';
+import { type LoadedTable, loadTable } from './rows/table-file.js';
+import { shardCount } from './rows/table-slot.js';
+import type { StoreReport } from './store-report.js';
+import type { SyncFailure } from './sync-failure.js';
+
+const logStart: LogPosition = { segment: 0, offset: 0 };
+
+export interface RecoveryParts {
+  readonly directory: string;
+  readonly fs: FileSystem;
+  readonly random: Random;
+  readonly index: IndexHome;
+  readonly files: LargeFiles;
+  /** Memory for the table and its filters. */
+  readonly indexMemoryBytes: number;
+  readonly tableSaveChangesMin: number;
+  readonly log: LogParts;
+  readonly syncFailure: SyncFailure;
+  readonly reserve: DiskReserve;
+  readonly report: StoreReport;
+}
+
+export interface Recovered {
+  readonly index: IndexDb;
+  readonly log: Log;
+  readonly catalog: Catalog;
+  readonly lagging: LaggingFiles;
+}
+
+/** Where the table is saved: while the store is in use, or by a clean stop. */
+export function tablePath(directory: string, stop: 'clean' | 'none'): string {
+  return join(directory, stop === 'clean' ? 'table.clean' : 'table');
+}
+
+export async function recover(parts: RecoveryParts): Promise<Recovered> {
+  const known = await loadKnown(parts);
+  try {
+    return await replay(parts, known);
+  } catch (err) {
+    const reason = reasonsToStartOver[errorCode(err)];
+    if (known.indexedTo === undefined || reason === undefined) throw err;
+    parts.report('warn', reason, { err });
+  }
+  return replay(parts, await startOver(parts, known.durableTo));
+}
+
+/** The log fails with `out_of_range` if the position is after its end. */
+const reasonsToStartOver: Readonly<Partial<Record<ErrorCode, string>>> = {
+  out_of_range: 'the index is ahead of the log and is rebuilt',
+  corrupt: 'the index is damaged and is rebuilt',
+};
+
+/** What is known before the log is replayed. */
+interface Known {
+  readonly index: IndexDb;
+  readonly memory: MemoryRows;
+  readonly usage: SegmentUsage;
+  /** The log position that the index has reached; undefined if nothing is known, and the whole log must be replayed. */
+  readonly indexedTo: LogPosition | undefined;
+  /** Where to replay the log from; not after `indexedTo`. */
+  readonly from: LogPosition | undefined;
+  /** Up to where the log was durable once. */
+  readonly durableTo: LogPosition | undefined;
+  /** The table was saved by a clean stop. If there is also nothing to replay, no files need to be swept. */
+  readonly clean: boolean;
+}
+
+async function loadKnown(parts: RecoveryParts): Promise<Known> {
+  const clean = await takeCleanTable(parts);
+  let index: IndexDb | undefined;
+  try {
+    index = await openIndex(parts);
+    const indexedTo = await index.position();
+    if (indexedTo !== undefined) {
+      const usage = await index.usage();
+      const saved = await loadTable(parts.fs, tablePath(parts.directory, 'none'));
+      if (saved !== undefined && isUsable(parts, saved, usage, indexedTo)) {
+        const memory = await memoryOf(parts, saved, index);
+        return { index, memory, usage, indexedTo, from: saved.position, durableTo: indexedTo, clean };
+      }
+      await removeTable(parts);
+      const memory = await walkIndex(parts, index, usage);
+      return { index, memory, usage, indexedTo, from: indexedTo, durableTo: indexedTo, clean: false };
+    }
+  } catch (error) {
+    await index?.close();
+    const code = errorCode(error);
+    if (code !== 'corrupt' && code !== 'no_space') throw error;
+    // On a full disk, deleting the old index makes room for a new one.
+    parts.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'needs room to open'} and is rebuilt`, {
+      err: error,
+    });
+    return startOver(parts);
+  }
+  await index.close();
+  return startOver(parts);
+}
+
+function openIndex({ index, reserve }: RecoveryParts): Promise<IndexDb> {
+  return index.open(() => reserve.lend());
+}
+
+/** Returns whether the last stop was clean. Renames the table that says so: if this process crashes, the next one must not find it. */
+async function takeCleanTable({ fs, directory }: RecoveryParts): Promise<boolean> {
+  const path = tablePath(directory, 'clean');
+  const isThere = (await fs.list(directory)).includes(basename(path));
+  if (isThere) await fs.rename(path, tablePath(directory, 'none'));
+  await fs.syncDirectory(directory);
+  return isThere;
+}
+
+async function removeTable({ fs, directory }: RecoveryParts): Promise<void> {
+  await fs.remove(tablePath(directory, 'none'));
+  await fs.syncDirectory(directory);
+}
+
+/**
+ * Whether the saved table fits the memory limit and the index. An index
+ * that lost its last batches may be older than the table requires.
+ */
+function isUsable(
+  { indexMemoryBytes }: RecoveryParts,
+  { filter, isComplete, indexedTo }: LoadedTable,
+  { rows }: SegmentUsage,
+  position: LogPosition,
+): boolean {
+  const { rowsMax, filterBytes } = sharesOf(indexMemoryBytes);
+  if (filter !== undefined && filter.bytes.length !== filterBytes) return false;
+  // If all rows would easily fit into memory, a table with only some of them is not good enough.
+  if (!isComplete && rows < rowsMax / 2) return false;
+  return !isBefore(position, indexedTo);
+}
+
+async function memoryOf(
+  parts: RecoveryParts,
+  { table, filter, isComplete }: LoadedTable,
+  index: IndexDb,
+): Promise<MemoryRows> {
+  const present = new Set(await segmentIds(parts));
+  const isGone = (segment: number) => !present.has(segment);
+  for (let shard = 0; shard < shardCount; shard++) {
+    // These blobs were moved or deleted after the table was saved. The records that say so may be gone, too, but the index has the rows.
+    const hashes = table.hashesInto(shard, isGone);
+    for (let start = 0; start < hashes.length; start += limits.indexStepRowsMax) {
+      const step = hashes.slice(start, start + limits.indexStepRowsMax);
+      for (const [i, row] of (await index.rows(step)).entries()) {
+        if (row === undefined) table.delete(step[i]!);
+        else table.set(step[i]!, row);
+      }
+    }
+  }
+  return new MemoryRows(sharesOf(parts.indexMemoryBytes), table, filter, isComplete);
+}
+
+async function walkIndex(
+  { random, indexMemoryBytes }: RecoveryParts,
+  index: IndexDb,
+  { rows }: SegmentUsage,
+): Promise<MemoryRows> {
+  const shares = sharesOf(indexMemoryBytes);
+  const isComplete = rows <= shares.rowsMax;
+  const table = BlobTable.create(random);
+  const filter = isComplete ? undefined : new BlobFilter(shares.filterBytes);
+  for await (const entries of index.entries()) {
+    for (const { hash, row } of entries) {
+      if (isComplete || table.count < shares.rowsMax) table.set(hash, row);
+      filter?.add(hash);
+    }
+  }
+  return new MemoryRows(shares, table, filter, isComplete);
+}
+
+/** `reached`: up to where the index had followed the log, if that is known. Otherwise the saved table may know. */
+async function startOver(parts: RecoveryParts, reached?: LogPosition): Promise<Known> {
+  const durableTo = reached ?? (await loadTable(parts.fs, tablePath(parts.directory, 'none')))?.indexedTo;
+  await removeTable(parts);
+  await parts.index.destroy();
+  const index = await openIndex(parts);
+  const memory = new MemoryRows(sharesOf(parts.indexMemoryBytes), BlobTable.create(parts.random), undefined, true);
+  return { index, memory, usage: new SegmentUsage(), indexedTo: undefined, from: undefined, durableTo, clean: false };
+}
+
+/** Closes the index on failure. */
+async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
+  const { files, syncFailure } = parts;
+  const { index, indexedTo } = known;
+  const lagging = new LaggingFiles();
+  let log: Log | undefined;
+  let replayed = 0;
+  let toldUpTo: LogPosition = known.from ?? logStart;
+  const catalog = new Catalog({
+    ...known,
+    saveChangesMin: parts.tableSaveChangesMin,
+    log: {
+      end: () => log?.end ?? toldUpTo,
+      // Before the log is open, the index only gets changes from sealed segments, which are durable already.
+      makeDurable: async () => {
+        const opened = log;
+        if (opened !== undefined) await lagging.settle(files, syncFailure, () => opened.sync());
+      },
+    },
+  });
+  const lastSegment = Math.max(0, ...(await segmentIds(parts)));
+  const inMemory = new Map<string, { digest: Digest; name: LargeFileName }>();
+  let isFull = false;
+  /** If the disk has no room for the index, the changes stay in memory until it has. */
+  const keepUp = async () => {
+    try {
+      if (!isFull) await catalog.keepUp();
+    } catch (err) {
+      if (errorCode(err) !== 'no_space') throw err;
+      isFull = true;
+      parts.report('warn', 'the disk has no room for the index', { err });
+    }
+  };
+  const take = (record: ScannedRecord) => {
+    const blob = decodeBlobRecord(record);
+    if (blob === undefined) return;
+    replayed++;
+    const isIndexed = indexedTo !== undefined && isBefore(record.place, indexedTo);
+    if (blob.kind === 'quarantine') {
+      const known = catalog.table.get(blob.hash);
+      if (!isIndexed) {
+        if (indexedTo !== undefined) catalog.trustIndex(blob.hash);
+        catalog.markDamaged(blob.hash, blob.copy);
+      } else if (known !== undefined && isSameRow(known, blob.copy))
+        catalog.catchUp(blob.hash, { ...known, damaged: true });
+      return;
+    }
+    const hash = blob.kind === 'tombstone' ? blob.hash : blob.digest.hash;
+    const key = hashKey(hash);
+    inMemory.delete(key);
+    const row = blob.kind === 'tombstone' ? undefined : rowOf(blob, record.place);
+    if (isIndexed) {
+      catalog.catchUp(hash, row);
+    } else {
+      if (indexedTo !== undefined) catalog.trustIndex(hash);
+      if (row === undefined) catalog.drop(hash);
+      else catalog.place(hash, row);
+    }
+    if (blob.kind === 'large' && blob.unsynced) {
+      inMemory.set(key, { digest: blob.digest, name: { hash, file: blob.file } });
+    }
+  };
+  try {
+    log = await Log.open({ ...parts.log, durableTo: known.durableTo }, known.from, (record) => {
+      const { segment, offset } = record.place;
+      // The index must not get ahead of large files that are still to be checked, nor into
+      // the last segment: after a crash, the next opening would not look at them again.
+      const isUnsure = segment === lastSegment || inMemory.size > 0;
+      if (catalog.changedCount < limits.indexLagRowsMax || isUnsure) return take(record);
+      toldUpTo = { segment, offset };
+      return keepUp().then(() => take(record));
+    });
+    if (indexedTo !== undefined && isBefore(log.end, indexedTo)) {
+      throw new CairnError('out_of_range', 'the index has followed the log further than the log goes');
+    }
+    await dropGoneSegments(parts, catalog, log);
+    await dropLostFiles(parts, log, catalog, inMemory.values());
+    await keepUp();
+    if (!known.clean || replayed > 0) await sweepFiles(parts, log, catalog);
+    return { index, log, catalog, lagging };
+  } catch (error) {
+    await log?.close();
+    await index.close();
+    throw error;
+  }
+}
+
+async function segmentIds({ fs, log }: RecoveryParts): Promise<number[]> {
+  return (await fs.list(log.directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
+}
+
+/** Drops rows into segments that are gone. Compaction has removed such a segment after all its blobs were moved or deleted. */
+async function dropGoneSegments(parts: RecoveryParts, catalog: Catalog, log: Log): Promise<void> {
+  const { usage } = catalog;
+  const present = new Set(log.segments().map(({ id }) => id));
+  const isGone = (segment: number) => !present.has(segment);
+  if (!usage.segmentIds().some((id) => isGone(id) && usage.blobBytes(id) > 0)) return;
+  await removeTable(parts);
+  await catalog.dropRowsInto(isGone);
+}
+
+/** Reads the large files that were promised in memory only, and drops the blobs whose files are not whole. */
+async function dropLostFiles(
+  parts: RecoveryParts,
+  log: Log,
+  catalog: Catalog,
+  candidates: Iterable<{ readonly digest: Digest; readonly name: LargeFileName }>,
+): Promise<void> {
+  const { files, report } = parts;
+  for (const { digest, name } of candidates) {
+    const row = catalog.find(digest.hash)!;
+    try {
+      await readAll(files, name, digest, await log.openRecord(row, blobRecordBytes(row)));
+      await files.sync(name);
+    } catch (error) {
+      if (errorCode(error) !== 'corrupt') throw error;
+      report('warn', 'a blob kept in memory only did not outlive the stop', { blob: formatHash(digest.hash) });
+      // No record says that the blob is gone, so an older table must not be used again.
+      await removeTable(parts);
+      catalog.drop(digest.hash);
+    }
+  }
+}
+
+/** Closes the record. */
+async function readAll(files: LargeFiles, name: LargeFileName, digest: Digest, record: RecordReader): Promise<void> {
+  let opened: { close(): Promise<void> } = record;
+  try {
+    const file = await files.acquire(name, digest);
+    const large = new LargeFile({ digest, file, record, closeFile: () => files.release(file) });
+    opened = large;
+    for (let start = 0; start < digest.size; start += limits.readBytesMax) {
+      await large.read({ start, end: Math.min(start + limits.readBytesMax, digest.size) }, undefined);
+    }
+  } finally {
+    await opened.close();
+  }
+}
+
+/** Removes large files that no record refers to. */
+async function sweepFiles({ files, report }: RecoveryParts, log: Log, catalog: Catalog): Promise<void> {
+  const removed = await files.sweep(async (copies) => {
+    const { hash } = copies[0]!;
+    const row = catalog.find(hash);
+    if (row === undefined || !row.large) return undefined;
+    if (copies.length === 1) return copies[0]!.file;
+    return fileOf(log, row);
+  });
+  if (removed > 0) report('info', 'removed files of unfinished writes', { removed });
+}
+
+/** The number of the file that a large blob's record names; `all`, to keep every copy, if the record is damaged. */
+async function fileOf(log: Log, row: BlobRow): Promise<number | 'all' | undefined> {
+  try {
+    const blob = await recordAt(log, row);
+    return blob?.kind === 'large' ? blob.file : undefined;
+  } catch (error) {
+    if (errorCode(error) === 'corrupt') return 'all';
+    throw error;
+  }
+}

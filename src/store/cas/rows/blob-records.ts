@@ -1,0 +1,163 @@
+// Encodes and decodes the records that the store writes into the log. The last blob record or tombstone of a
+// hash counts: a blob record says where the blob's bytes are, a tombstone that the blob is deleted. A quarantine
+// says that one copy of a blob is damaged, and does not concern other copies. A note is a small blob under a key that its
+// writer has chosen; all of this holds for notes, too. `docs/FORMATS.md` has the bytes.
+
+import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { type LogPosition, type NewRecord, recordBytes } from '../../../lib/log/record.js';
+import type { BlobRow } from './table-slot.js';
+
+const recordType = { packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, note: 6 } as const;
+
+const recordVersion = 1;
+/** The version of a blob record whose blob is only a part. Its bytes are otherwise the same. */
+const partVersion = 2;
+const noBytes = new Uint8Array(0);
+const largeMetaBytes = hashLength + 8 + 8;
+const quarantineMetaBytes = hashLength + 8;
+/** In the flags word of a large blob's meta: its file was not yet durable when the record was written. */
+const unsyncedFlag = 1;
+
+export type BlobRecord =
+  | {
+      readonly kind: 'packed';
+      /** Of a note: its key, and how long it is. */
+      readonly digest: Digest;
+      readonly part: true | undefined;
+      readonly note: true | undefined;
+    }
+  | {
+      readonly kind: 'large';
+      readonly digest: Digest;
+      readonly part: true | undefined;
+      readonly note?: undefined;
+      readonly file: number;
+      readonly unsynced: boolean;
+    }
+  | { readonly kind: 'tombstone'; readonly hash: BlobHash }
+  | { readonly kind: 'quarantine'; readonly hash: BlobHash; readonly copy: LogPosition };
+
+/** A record that a row can point to. */
+export type PlacedBlob = Extract<BlobRecord, { readonly digest: Digest }>;
+
+export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, part?: true): NewRecord {
+  return { type: recordType.packedBlob, version: part ? partVersion : recordVersion, meta: hash, payload: bytes };
+}
+
+/**
+ * The reference to a blob in a file of its own. The payload is the file's checksum table: one CRC-32 for each block.
+ * `file` tells this copy's file from earlier ones of the same hash (u32).
+ */
+export function largeBlobRecord(
+  digest: Digest,
+  { file, unsynced, part }: { readonly file: number; readonly unsynced: boolean; readonly part?: true | undefined },
+  checksums: Uint8Array,
+): NewRecord {
+  const meta = new Uint8Array(largeMetaBytes);
+  const view = new DataView(meta.buffer);
+  meta.set(digest.hash);
+  view.setBigUint64(hashLength, BigInt(digest.size), true);
+  view.setUint32(hashLength + 8, file, true);
+  view.setUint32(hashLength + 12, unsynced ? unsyncedFlag : 0, true);
+  return { type: recordType.largeBlob, version: part ? partVersion : recordVersion, meta, payload: checksums };
+}
+
+export function noteRecord(key: BlobHash, bytes: Uint8Array): NewRecord {
+  return { type: recordType.note, version: recordVersion, meta: key, payload: bytes };
+}
+
+export function tombstoneRecord(hash: BlobHash): NewRecord {
+  return { type: recordType.tombstone, version: recordVersion, meta: hash, payload: noBytes };
+}
+
+/** `copy` is the place of the damaged copy's record. A copy that is stored later is not affected. */
+export function quarantineRecord(hash: BlobHash, copy: LogPosition): NewRecord {
+  const meta = new Uint8Array(quarantineMetaBytes);
+  const view = new DataView(meta.buffer);
+  meta.set(hash);
+  view.setUint32(hashLength, copy.segment, true);
+  view.setUint32(hashLength + 4, copy.offset, true);
+  return { type: recordType.quarantine, version: recordVersion, meta, payload: noBytes };
+}
+
+/** Undefined for a record of a type or version this program does not know. `corrupt` when a known one has a wrong shape. */
+export function decodeBlobRecord(record: {
+  readonly type: number;
+  readonly version: number;
+  readonly meta: Uint8Array;
+  readonly payloadBytes: number;
+}): BlobRecord | undefined {
+  const part = record.version === partVersion || undefined;
+  const isBlob = record.type === recordType.packedBlob || record.type === recordType.largeBlob;
+  if (record.version !== recordVersion && !(part && isBlob)) return undefined;
+  switch (record.type) {
+    case recordType.packedBlob:
+    case recordType.note: {
+      expectMeta(record.meta, hashLength);
+      const note = record.type === recordType.note || undefined;
+      return { kind: 'packed', digest: toDigest(hashOf(record.meta), record.payloadBytes), part, note };
+    }
+    case recordType.largeBlob:
+      return decodeLarge(record.meta, part);
+    case recordType.tombstone:
+      expectMeta(record.meta, hashLength);
+      return { kind: 'tombstone', hash: hashOf(record.meta) };
+    case recordType.quarantine:
+      return decodeQuarantine(record.meta);
+    default:
+      return undefined;
+  }
+}
+
+function decodeLarge(meta: Uint8Array, part: true | undefined): BlobRecord {
+  expectMeta(meta, largeMetaBytes);
+  const view = new DataView(meta.buffer, meta.byteOffset, meta.byteLength);
+  const size = Number(view.getBigUint64(hashLength, true));
+  if (size > limits.blobBytesMax) throw new CairnError('corrupt', `a record names a blob of ${size} bytes`);
+  return {
+    kind: 'large',
+    digest: toDigest(hashOf(meta), size),
+    part,
+    file: view.getUint32(hashLength + 8, true),
+    unsynced: (view.getUint32(hashLength + 12, true) & unsyncedFlag) !== 0,
+  };
+}
+
+function decodeQuarantine(meta: Uint8Array): BlobRecord {
+  expectMeta(meta, quarantineMetaBytes);
+  const view = new DataView(meta.buffer, meta.byteOffset, meta.byteLength);
+  const copy = { segment: view.getUint32(hashLength, true), offset: view.getUint32(hashLength + 4, true) };
+  return { kind: 'quarantine', hash: hashOf(meta), copy };
+}
+
+function expectMeta(meta: Uint8Array, length: number): void {
+  if (meta.length !== length) {
+    throw new CairnError('corrupt', `a record's meta has ${meta.length} bytes instead of ${length}`);
+  }
+}
+
+/** The row of a blob, or a note, whose record lies there. */
+export function rowOf(blob: PlacedBlob, { segment, offset }: LogPosition): BlobRow {
+  const { digest, kind, part, note } = blob;
+  return { size: digest.size, segment, offset, large: kind === 'large', part, note };
+}
+
+/** Copied, so that a row kept for long does not hold a read buffer. */
+function hashOf(meta: Uint8Array): BlobHash {
+  return toHash(meta.slice(0, hashLength));
+}
+
+/** Bytes of checksum table for a blob of this size. */
+function checksumTableBytes(size: number): number {
+  return 4 * Math.ceil(size / limits.blockBytes);
+}
+
+/** Bytes a blob takes up in the log, from its row alone. */
+export function blobRecordBytes(row: { readonly size: number; readonly large: boolean }): number {
+  return row.large ? recordBytes(largeMetaBytes, checksumTableBytes(row.size)) : recordBytes(hashLength, row.size);
+}
+
+export const tombstoneRecordBytes = (): number => recordBytes(hashLength, 0);
+export const quarantineRecordBytes = (): number => recordBytes(quarantineMetaBytes, 0);

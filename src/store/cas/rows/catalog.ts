@@ -1,0 +1,480 @@
+// Knows which blobs there are and where they are. It has rows in memory, the live bytes of each segment,
+// and the index, to which changed rows are written later. A row changes only when its record is durable,
+// in log order, and within one step of the event loop. So at any moment, memory and index together say
+// what a replay of the log up to its end would give, except for deletions under way. Only one flush at a
+// time writes the changed rows, and the log position they belong to, as one synced batch.
+//
+// If memory has no row for a hash, the index decides, unless the hash is pending: changed since the
+// index was written, or hidden by a deletion. Memory never drops the rows of pending hashes, so for
+// those it decides alone. Therefore all answers are exact.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { BlobStat, ListOptions, StatOptions } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, hashHex, hashKey, hashOfKey, toDigest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { isSamePosition, type LogPosition } from '../../../lib/log/record.js';
+import { blobRecordBytes } from './blob-records.js';
+import type { BlobRow, BlobTable } from './blob-table.js';
+import type { IndexChange, IndexDb, IndexEntry } from './index-db.js';
+import type { MemoryRows } from './memory-rows.js';
+import type { SegmentUsage } from './segment-usage.js';
+import type { TableSource } from './table-file.js';
+import { hiddenFlags, isHidden } from './table-slot.js';
+
+export interface CatalogListOptions extends ListOptions {
+  /** Nobody wants to know what comes behind this hash, though some of it may be listed. */
+  readonly end?: BlobHash | undefined;
+  /** Lists notes, with their keys, instead of blobs. */
+  readonly notesOnly?: true | undefined;
+  /** Lists the blobs that are known to be damaged, instead of all others. */
+  readonly damagedOnly?: true | undefined;
+}
+
+/** What the catalog needs of the log it follows. */
+export interface CatalogLog {
+  /** The catalog has been told of every record before this position, and of none after it. */
+  end(): LogPosition;
+  /** Makes everything before the current end durable, files that records refer to included. */
+  makeDurable(): Promise<void>;
+}
+
+export interface CatalogParts {
+  readonly memory: MemoryRows;
+  readonly index: IndexDb;
+  /** The sums over the index's rows. From now on the catalog changes them. */
+  readonly usage: SegmentUsage;
+  /** The log position that the index has reached. */
+  readonly indexedTo: LogPosition | undefined;
+  /** Changes after which memory may be worth saving. */
+  readonly saveChangesMin: number;
+  readonly log: CatalogLog;
+}
+
+export class Catalog {
+  readonly usage: SegmentUsage;
+  /** Called when the index lags so far behind that `keepUp` should not wait any longer. */
+  onLag: () => void = () => {};
+  readonly #memory: MemoryRows;
+  readonly #index: IndexDb;
+  readonly #log: CatalogLog;
+  readonly #saveChangesMin: number;
+  #indexedTo: LogPosition | undefined;
+  /** Keys of hashes whose rows the next flush must write to the index. */
+  #changed = new Set<string>();
+  /** Keys of hashes whose rows are being written to the index. */
+  #inFlush: ReadonlySet<string>[] = [];
+  /** Rows hidden by a delete whose tombstone is not durable yet. Until it is, the index must keep them. */
+  readonly #condemned = new Map<string, BlobRow>();
+  /** While memory is being saved, the rows that were hidden at any moment of that. */
+  #hiddenInSave: Map<string, BlobRow> | undefined;
+  #deletedCount = 0;
+  #flushing: Promise<void> | undefined;
+  #flushCount = 0;
+  /** What a replay from the last saved table would have to do. */
+  #unsaved = { changes: 0, logBytes: 0 };
+
+  constructor({ memory, index, usage, indexedTo, saveChangesMin, log }: CatalogParts) {
+    this.#saveChangesMin = saveChangesMin;
+    this.#memory = memory;
+    this.#index = index;
+    this.usage = usage;
+    this.#indexedTo = indexedTo;
+    this.#log = log;
+  }
+
+  /** Rows that the index does not have yet. */
+  get changedCount(): number {
+    return this.#changed.size;
+  }
+
+  /** How many blobs were hidden by a delete, or found damaged, since the start. Those that came back count, too. */
+  get deletedCount(): number {
+    return this.#deletedCount;
+  }
+
+  /** What memory has of the rows: all, or as many as fit. */
+  get table(): BlobTable {
+    return this.#memory.table;
+  }
+
+  /** Memory held for rows, in bytes. */
+  get memoryBytes(): number {
+    return this.#memory.byteLength;
+  }
+
+  #isPending(key: string): boolean {
+    if (this.#changed.has(key) || this.#condemned.has(key)) return true;
+    for (const keys of this.#inFlush) if (keys.has(key)) return true;
+    return false;
+  }
+
+  readonly #mayGo = (hash: BlobHash): boolean => !this.#isPending(hashKey(hash));
+
+  /** Whether the index has to be asked for a row that is not in the table. */
+  #isElsewhere(hash: BlobHash): boolean {
+    return this.#memory.mayBeElsewhere(hash) && !this.#isPending(hashKey(hash));
+  }
+
+  /** Where a blob is. May have to read the index, which blocks the event loop. */
+  find(hash: BlobHash): BlobRow | undefined {
+    const row = this.#memory.table.get(hash);
+    if (row !== undefined || !this.#isElsewhere(hash)) return row;
+    const stored = this.#index.rowNow(hash);
+    if (stored !== undefined) this.#memory.keep(hash, stored, this.#mayGo);
+    return stored;
+  }
+
+  /** Like `find`. */
+  has(hash: BlobHash): boolean {
+    return this.#memory.table.sizeOf(hash) >= 0 || (this.#isElsewhere(hash) && this.find(hash) !== undefined);
+  }
+
+  /** Like `find`: there is a copy that is not known to be damaged. */
+  hasWhole(hash: BlobHash): boolean {
+    const row = this.find(hash);
+    return row !== undefined && !row.damaged;
+  }
+
+  /** Like `hasWhole`, but false if the blob is only a part. */
+  hasKept(hash: BlobHash): boolean {
+    const row = this.find(hash);
+    return row !== undefined && !row.damaged && !row.part;
+  }
+
+  /**
+   * The size of each blob, in order; undefined for those that are absent or
+   * damaged. Made for many hashes: reading the index does not block the event loop.
+   */
+  async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    const sizes = this.#memory.table.sizesOf(hashes, hiddenFlags(options));
+    const stats = sizes.map((size) => (size < 0 ? undefined : { size }));
+    await this.#askIndex(hashes, stats, (row) => (isHidden(row, options) ? undefined : { size: row.size }));
+    return stats;
+  }
+
+  /** Like `stat`, but returns whole rows, also of damaged blobs. */
+  async rows(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]> {
+    const rows = hashes.map((hash) => this.#memory.table.get(hash));
+    await this.#askIndex(hashes, rows, (row) => row);
+    return rows;
+  }
+
+  /** Fills in the answers that the table does not have. */
+  async #askIndex<T>(
+    hashes: readonly BlobHash[],
+    answers: (T | undefined)[],
+    answerOf: (row: BlobRow) => T | undefined,
+  ): Promise<void> {
+    if (this.#memory.isComplete) return;
+    const elsewhere: number[] = [];
+    for (let i = 0; i < hashes.length; i++) {
+      if (answers[i] === undefined && this.#isElsewhere(hashes[i]!)) elsewhere.push(i);
+    }
+    for (let start = 0; start < elsewhere.length; start += limits.indexStepRowsMax) {
+      const step = elsewhere.slice(start, start + limits.indexStepRowsMax);
+      const rows = await this.#storedRows(step.map((index) => hashes[index]!));
+      for (const [i, row] of rows.entries()) answers[step[i]!] = row && answerOf(row);
+    }
+  }
+
+  async #storedRows(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]> {
+    const flushCount = this.#flushCount;
+    const rows = await this.#index.rows(hashes);
+    // If a flush has ended meanwhile, these rows may be out of date, and memory must not keep them.
+    if (flushCount !== this.#flushCount) return rows;
+    for (const [i, row] of rows.entries()) {
+      const hash = hashes[i]!;
+      if (row === undefined || this.#memory.table.sizeOf(hash) >= 0 || !this.#mayGo(hash)) continue;
+      this.#memory.keep(hash, row, this.#mayGo);
+    }
+    return rows;
+  }
+
+  /** Says where a blob is from now on. */
+  place(hash: BlobHash, row: BlobRow): void {
+    const old = this.find(hash);
+    if (old !== undefined) this.usage.removeBlob(old);
+    this.#memory.set(hash, row);
+    this.usage.addBlob(row);
+    this.#unsaved.logBytes += blobRecordBytes(row);
+    this.#noteChange(hashKey(hash));
+  }
+
+  #noteChange(key: string): void {
+    this.#changed.add(key);
+    this.#unsaved.changes++;
+    if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
+  }
+
+  /** Marks the copy of a blob at this place as damaged. Returns false if it is marked already, or the blob's row points elsewhere. */
+  markDamaged(hash: BlobHash, copy: LogPosition): boolean {
+    const row = this.find(hash);
+    if (row === undefined || row.damaged || !isSamePosition(row, copy)) return false;
+    this.#deletedCount++;
+    this.place(hash, { ...row, damaged: true });
+    return true;
+  }
+
+  /**
+   * While the store is being opened: tells memory of a record that the
+   * index has followed already. `row` is undefined for a tombstone.
+   */
+  catchUp(hash: BlobHash, row: BlobRow | undefined): void {
+    this.#memory.catchUp(hash, row);
+    this.#unsaved.changes++;
+    if (row !== undefined) this.#unsaved.logBytes += blobRecordBytes(row);
+  }
+
+  /**
+   * While the store is being opened: gives memory the row that the index has, before a change
+   * that is new to both. Memory may have missed that row, if the record it came from is gone.
+   */
+  trustIndex(hash: BlobHash): void {
+    if (this.#isPending(hashKey(hash))) return;
+    const row = this.#index.rowNow(hash);
+    if (row === undefined) this.#memory.table.delete(hash);
+    else this.#memory.table.set(hash, row);
+  }
+
+  /** Hides a blob. `forget` or `restore` must follow. */
+  condemn(hash: BlobHash, row: BlobRow): void {
+    const key = hashKey(hash);
+    this.#deletedCount++;
+    this.#memory.delete(hash);
+    this.usage.removeBlob(row);
+    this.#condemned.set(key, row);
+    this.#hiddenInSave?.set(key, row);
+  }
+
+  /** The condemned blob's tombstone is durable. */
+  forget(hash: BlobHash): void {
+    const key = hashKey(hash);
+    this.#condemned.delete(key);
+    this.#noteChange(key);
+  }
+
+  /** The condemned blob's tombstone could not be written: it is back, unless it was stored again meanwhile. */
+  restore(hash: BlobHash): void {
+    const key = hashKey(hash);
+    const row = this.#condemned.get(key);
+    // The row must be placed before the blob leaves `#condemned`. Otherwise `place`
+    // would find the index's row, and subtract it from the sums a second time.
+    if (row !== undefined && this.#memory.table.sizeOf(hash) < 0) this.place(hash, row);
+    this.#condemned.delete(key);
+  }
+
+  /** Whether a row points into the segment, or would if a delete under way failed. */
+  hasRowsIn(segment: number): boolean {
+    if (this.usage.blobBytes(segment) > 0) return true;
+    for (const row of this.#condemned.values()) if (row.segment === segment) return true;
+    return false;
+  }
+
+  /** Makes everything durable that was written to the log before the call. */
+  makeDurable(): Promise<void> {
+    return this.#log.makeDurable();
+  }
+
+  /** Removes a row while the store is being opened. */
+  drop(hash: BlobHash): void {
+    const row = this.find(hash);
+    if (row === undefined) return;
+    this.condemn(hash, row);
+    this.forget(hash);
+  }
+
+  /** Removes the rows into segments that are gone. Walks the whole index. */
+  async dropRowsInto(isGone: (segment: number) => boolean): Promise<void> {
+    for await (const entries of this.#index.entries()) {
+      for (const { hash, row } of entries) {
+        if (!isGone(row.segment) || this.#isPending(hashKey(hash))) continue;
+        this.trustIndex(hash);
+        this.drop(hash);
+      }
+    }
+  }
+
+  /** Brings the index up to date. Calls made while a flush runs wait for it, and share the next one. */
+  async flush(): Promise<void> {
+    while (this.#flushing !== undefined) await this.#flushing;
+    if (this.#changed.size === 0 && this.#indexedTo && isSamePosition(this.#log.end(), this.#indexedTo)) return;
+    this.#flushing = this.#flushOnce().finally(() => {
+      this.#flushing = undefined;
+    });
+    await this.#flushing;
+  }
+
+  async #flushOnce(): Promise<void> {
+    try {
+      const { changes, position } = await this.#gather();
+      await this.#log.makeDurable();
+      await this.#index.apply(changes, position);
+      this.#indexedTo = position;
+    } catch (error) {
+      for (const keys of this.#inFlush) for (const key of keys) this.#changed.add(key);
+      throw error;
+    } finally {
+      this.#inFlush = [];
+      this.#flushCount++;
+    }
+    await this.#memory.trim(this.#mayGo);
+  }
+
+  /**
+   * Returns all changes, with the log position that they belong to exactly. Many changes
+   * are gathered in steps. What changes between two steps is gathered again, until the
+   * rest fits into one step. The steps grow, so that gathering catches up with any writer.
+   */
+  async #gather(): Promise<{ changes: IndexChange[]; position: LogPosition }> {
+    const changes: IndexChange[] = [];
+    for (let step: number = limits.indexStepRowsMax; ; step *= 2) {
+      const keys = this.#changed;
+      this.#changed = new Set();
+      this.#inFlush.push(keys);
+      const isLast = keys.size <= step;
+      for (const key of keys) {
+        const hash = hashOfKey(key);
+        changes.push({ hash, row: this.#memory.table.get(hash) ?? this.#condemned.get(key) });
+        if (!isLast && changes.length % step === 0) await nextTurn();
+      }
+      if (isLast) return { changes, position: this.#log.end() };
+    }
+  }
+
+  /** Brings the index up to date, and keeps the memory for rows within its limit. Calls must not overlap. */
+  async keepUp(isStopped: () => boolean = () => false): Promise<void> {
+    await this.flush();
+    if (!this.#memory.needsFilter(this.usage.rows)) return;
+    const filter = this.#memory.beginFilter();
+    try {
+      // After this flush, the index has all hashes from before the filter.
+      await this.flush();
+      let after: BlobHash | undefined;
+      for (;;) {
+        const entries = await this.#index.list(after, limits.indexStepRowsMax);
+        for (const { hash } of entries) filter.add(hash);
+        if (entries.length < limits.indexStepRowsMax) break;
+        after = entries.at(-1)!.hash;
+        if (isStopped()) {
+          this.#memory.abandonFilter();
+          return;
+        }
+      }
+    } catch (error) {
+      this.#memory.abandonFilter();
+      throw error;
+    }
+    this.#memory.endFilter();
+    await this.#memory.trim(this.#mayGo);
+  }
+
+  /** Whether opening the store after a crash would take long, because much has changed since the table was saved. */
+  get shouldSave(): boolean {
+    const { changes, logBytes } = this.#unsaved;
+    const changesMax = this.usage.rows / limits.tableSaveRowsPerChange;
+    const logBytesMax = this.#memory.byteLength * limits.tableSaveLogBytesPerByte;
+    return (
+      changes > Math.max(this.#saveChangesMin, changesMax) ||
+      logBytes > Math.max(limits.tableSaveLogBytesMin, logBytesMax)
+    );
+  }
+
+  /**
+   * Saves the rows in memory by `save`, so that they can be loaded again together with the index. Other calls
+   * may run meanwhile, but only one save at a time. Returns what `save` returns: whether it was completed.
+   */
+  async saveMemory(
+    save: (source: TableSource) => Promise<boolean>,
+    isStopped: () => boolean = () => false,
+  ): Promise<boolean> {
+    const { table, filter, isComplete } = this.#memory;
+    const unsaved = this.#unsaved;
+    this.#unsaved = { changes: 0, logBytes: 0 };
+    const hidden = new Map(this.#condemned);
+    this.#hiddenInSave = hidden;
+    let saved = false;
+    try {
+      saved = await save({
+        table,
+        filter,
+        isComplete,
+        position: this.#log.end(),
+        closing: () => ({ indexedTo: this.#log.end(), hidden: Array.from(hidden, toEntry) }),
+        indexed: () => this.flush(),
+        isStopped: () => isStopped() || this.#memory.isComplete !== isComplete,
+      });
+    } finally {
+      this.#hiddenInSave = undefined;
+      if (!saved) {
+        this.#unsaved.changes += unsaved.changes;
+        this.#unsaved.logBytes += unsaved.logBytes;
+      }
+    }
+    return saved;
+  }
+
+  /** Blobs in order of hash. They are read from the index, which is brought up to date first. */
+  async list(options: CatalogListOptions): Promise<Digest[]> {
+    try {
+      await this.flush();
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      return this.#listBeside(options);
+    }
+    return this.#listIndexed(options);
+  }
+
+  /** Lists blobs when the index cannot be written, and adds the changes that it lacks. */
+  async #listBeside(options: CatalogListOptions): Promise<Digest[]> {
+    const { after, limit } = options;
+    const found = new Map<string, Digest>();
+    // Taken before the index is read, since a flush may end meanwhile.
+    const pending = [this.#changed, ...this.#inFlush].flatMap((keys) => [...keys]);
+    for (const digest of await this.#listIndexed(options)) found.set(hashHex(digest.hash), digest);
+    const from = after === undefined ? '' : hashHex(after);
+    for (const key of pending) {
+      const hash = hashOfKey(key);
+      const hex = hashHex(hash);
+      const row = hex > from ? this.find(hash) : undefined;
+      if (row === undefined) continue;
+      if (isListed(row, options)) found.set(hex, toDigest(hash, row.size));
+      else found.delete(hex);
+    }
+    return [...found.keys()]
+      .sort()
+      .slice(0, limit)
+      .map((hex) => found.get(hex)!);
+  }
+
+  async #listIndexed(options: CatalogListOptions): Promise<Digest[]> {
+    const { after, limit, end, partsOnly, damagedOnly, notesOnly } = options;
+    const found: Digest[] = [];
+    let from = after;
+    while (found.length < limit) {
+      // There may be few of these among many blobs, so rows are read in large steps.
+      const wanted = partsOnly || damagedOnly || notesOnly ? limits.indexStepRowsMax : limit - found.length;
+      const entries = await this.#index.list(from, wanted);
+      for (const { hash, row } of entries) {
+        if (isListed(row, options) && this.#isStillThere(hash)) found.push(toDigest(hash, row.size));
+      }
+      from = entries.at(-1)?.hash;
+      if (entries.length < wanted || (end !== undefined && Buffer.compare(from!, end) >= 0)) break;
+    }
+    return found.slice(0, limit);
+  }
+
+  /** Whether a blob that the index lists has not been deleted since. */
+  #isStillThere(hash: BlobHash): boolean {
+    return this.#memory.table.sizeOf(hash) >= 0 || (!this.#memory.isComplete && this.#mayGo(hash));
+  }
+}
+
+function isListed(row: BlobRow, { partsOnly, damagedOnly, notesOnly }: CatalogListOptions): boolean {
+  if (row.note !== notesOnly) return false;
+  return damagedOnly ? row.damaged === true : !row.damaged && (!partsOnly || row.part === true);
+}
+
+function toEntry([key, row]: readonly [string, BlobRow]): IndexEntry {
+  return { hash: hashOfKey(key), row };
+}

@@ -1,0 +1,40 @@
+// Lets a store open on a full disk without its index. The old index is deleted, which leaves
+// its space to the metadata. The first batch that comes when `mayOpen` allows it makes a new
+// index. Until then there are no rows in it, and the store knows them from its log.
+
+import { CairnError } from '../../../base/errors.js';
+import type { IndexDb, IndexHome } from './index-db.js';
+import { SegmentUsage } from './segment-usage.js';
+
+/** `mayOpen` tells whether the index may take up space again. */
+export function lateIndexHome(home: IndexHome, mayOpen: () => Promise<boolean>): IndexHome {
+  return {
+    async open(makeRoom) {
+      await home.destroy();
+      return lateIndex(async () => {
+        if (!(await mayOpen())) throw new CairnError('no_space', 'the index waits for room');
+        return home.open(makeRoom);
+      });
+    },
+    destroy: () => home.destroy(),
+  };
+}
+
+function lateIndex(open: () => Promise<IndexDb>): IndexDb {
+  let index: IndexDb | undefined;
+  return {
+    position: async () => index?.position(),
+    async apply(changes, position) {
+      index ??= await open();
+      await index.apply(changes, position);
+    },
+    usage: async () => index?.usage() ?? new SegmentUsage(),
+    rows: async (hashes) => index?.rows(hashes) ?? hashes.map(() => undefined),
+    rowNow: (hash) => index?.rowNow(hash),
+    async *entries() {
+      if (index !== undefined) yield* index.entries();
+    },
+    list: async (after, limit) => index?.list(after, limit) ?? [],
+    close: async () => index?.close(),
+  };
+}

@@ -1,0 +1,137 @@
+// The rows in memory: all of them, in the exact table; or, if not all fit, as many as fit, and a filter over all
+// hashes. A row that is not in the table is then in the index, unless the filter excludes it. A row is dropped from
+// the table only if the index has it; which rows go is left to chance. The filter is built before it is needed.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { BlobHash } from '../../../base/digest.js';
+import { assert } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { BlobFilter, filterBlockBytes } from './blob-filter.js';
+import type { BlobRow, BlobTable } from './blob-table.js';
+import { shardCount } from './table-slot.js';
+
+/** The most bytes that a row takes in the table: a slot of 48 bytes at a load of 0.75. */
+const rowBytes = 64;
+/** The part of the memory that one filter takes. There are two while a new one is being filled. */
+const filterPart = 1 / 16;
+/** The first filter is built when the table has this part of the rows that fit. */
+const nearlyFull = 7 / 8;
+
+export interface MemoryShares {
+  readonly rowsMax: number;
+  readonly filterBytes: number;
+}
+
+/** How table and filters share the memory for the index. */
+export function sharesOf(memoryBytes: number): MemoryShares {
+  const filterBytes = filterBlockBytes * Math.max(1, Math.floor((memoryBytes * filterPart) / filterBlockBytes));
+  return { rowsMax: Math.floor((memoryBytes * (1 - 2 * filterPart)) / rowBytes), filterBytes };
+}
+
+export class MemoryRows {
+  readonly table: BlobTable;
+  readonly shares: MemoryShares;
+  #filter: BlobFilter | undefined;
+  /** A filter that is being filled to take the other's place. */
+  #nextFilter: BlobFilter | undefined;
+  #isComplete: boolean;
+
+  constructor(shares: MemoryShares, table: BlobTable, filter: BlobFilter | undefined, isComplete: boolean) {
+    assert(isComplete || filter !== undefined, 'what is not in the table is in the filter');
+    this.shares = shares;
+    this.table = table;
+    this.#filter = filter;
+    this.#isComplete = isComplete;
+    if (!isComplete) table.becomePartial();
+  }
+
+  /** The table has every row. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  get filter(): BlobFilter | undefined {
+    return this.#filter;
+  }
+
+  /** Memory held, in bytes. */
+  get byteLength(): number {
+    return this.table.byteLength + (this.#filter?.bytes.length ?? 0) + (this.#nextFilter?.bytes.length ?? 0);
+  }
+
+  /** Whether a hash that is not in the table may have a row in the index. */
+  mayBeElsewhere(hash: BlobHash): boolean {
+    return !this.#isComplete && this.#filter!.mayHold(hash);
+  }
+
+  set(hash: BlobHash, row: BlobRow): void {
+    this.table.set(hash, row);
+    this.#addToFilters(hash);
+  }
+
+  delete(hash: BlobHash): void {
+    this.table.delete(hash);
+  }
+
+  /** Follows a change that the index has already. `row` is undefined if the index has none any more. */
+  catchUp(hash: BlobHash, row: BlobRow | undefined): void {
+    if (this.#isComplete && row !== undefined) this.table.set(hash, row);
+    else this.table.delete(hash);
+    if (row !== undefined) this.#addToFilters(hash);
+  }
+
+  #addToFilters(hash: BlobHash): void {
+    this.#filter?.add(hash);
+    this.#nextFilter?.add(hash);
+  }
+
+  /** Keeps a row of the index in memory, too. If there is no room, it takes the place of a row for which `mayGo` is true. */
+  keep(hash: BlobHash, row: BlobRow, mayGo: (hash: BlobHash) => boolean): void {
+    const shard = this.table.shardOf(hash);
+    const rowsMax = this.#rowsMaxIn(shard);
+    if (rowsMax === 0) return;
+    if (this.table.countIn(shard) < rowsMax || this.table.dropOne(shard, mayGo)) this.table.set(hash, row);
+  }
+
+  /** Whether a filter should be filled: the first one, or a new one without the hashes that are gone. */
+  needsFilter(blobCount: number): boolean {
+    if (this.#filter === undefined) return this.table.count >= this.shares.rowsMax * nearlyFull;
+    return this.#filter.addedCount > 2 * blobCount + limits.filterStaleCountMin;
+  }
+
+  /** Begins a new filter, which gets every hash that is set from now on. The caller must add those from before. */
+  beginFilter(): BlobFilter {
+    this.#nextFilter = new BlobFilter(this.shares.filterBytes);
+    return this.#nextFilter;
+  }
+
+  /** Puts the new filter to use. It must hold all hashes that have a row. */
+  endFilter(): void {
+    this.#filter = this.#nextFilter;
+    this.#nextFilter = undefined;
+  }
+
+  abandonFilter(): void {
+    this.#nextFilter = undefined;
+  }
+
+  /** Drops rows that may go until no shard has more than its part. */
+  async trim(mayGo: (hash: BlobHash) => boolean): Promise<void> {
+    if (this.#filter === undefined) return;
+    let dropped = 0;
+    for (let shard = 0; shard < shardCount; shard++) {
+      while (this.table.countIn(shard) > this.#rowsMaxIn(shard)) {
+        // Readers must know that rows may be missing before the first row is dropped.
+        if (this.#isComplete) this.table.becomePartial();
+        this.#isComplete = false;
+        if (!this.table.dropOne(shard, mayGo)) break;
+        if (++dropped % limits.indexStepRowsMax === 0) await nextTurn();
+      }
+    }
+  }
+
+  /** The shards' parts differ by one at most, and sum up to the whole. */
+  #rowsMaxIn(shard: number): number {
+    return Math.floor((this.shares.rowsMax + shard) / shardCount);
+  }
+}

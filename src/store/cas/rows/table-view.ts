@@ -1,0 +1,141 @@
+// Reads a blob table while its writer, in another thread, changes it. This is a seqlock: each shard has
+// a sequence number that is odd while the shard changes, and different afterwards. A search counts only
+// if the number was even before it, and the same after it; otherwise it is repeated.
+//
+// The search reads slots as the writer does, without atomic operations. None of these reads may move
+// past the two looks at the number. V8 moves no read across an atomic operation, and an x86 processor
+// none across an atomic load. For other processors the second look is an atomic exchange, which no
+// earlier read can pass (Boehm 2012, "Can seqlocks get along with programming language memory models?").
+// Atomic reads of every word would be as safe, but much slower, since V8 calls a function for each.
+//
+// A view never waits. If a shard keeps changing, or has moved to memory that the view has not been told
+// of yet, the answer is `unknown`, and the caller must ask the writer's thread.
+
+import type { BlobHash } from '../../../base/digest.js';
+import {
+  bufferWord,
+  capacityWord,
+  controlWordsPerShard,
+  partialWord,
+  type ShardBuffer,
+  type SharedTable,
+  sequenceWord,
+} from './blob-table.js';
+import {
+  type BlobRow,
+  findSlot,
+  hasFlags,
+  homeOf,
+  mixHash,
+  readRow,
+  readSize,
+  shardOfMix,
+  wordsPerSlot,
+} from './table-slot.js';
+
+/** How often a search is tried before the answer is `unknown`. */
+const attemptsMax = 16;
+const keepsReadsInOrder = process.arch === 'x64' || process.arch === 'ia32';
+type Words = Uint32Array<SharedArrayBuffer>;
+
+const noWords: Words = new Uint32Array(new SharedArrayBuffer(0));
+
+export class TableView {
+  readonly #table: SharedTable;
+  readonly #buffers: ShardBuffer[];
+  /** The slots of each shard, as many as there were at the last look. */
+  readonly #words: Words[];
+  /** The sequence number of each shard at that look. */
+  readonly #sequences: Int32Array;
+  #touched = 0;
+
+  constructor(table: SharedTable) {
+    this.#table = table;
+    this.#buffers = [...table.buffers];
+    this.#words = this.#buffers.map(() => noWords);
+    this.#sequences = new Int32Array(this.#buffers.length).fill(-1);
+  }
+
+  /** Must be called for every shard that moves after the table was shared. */
+  moved(shard: number, to: ShardBuffer): void {
+    this.#buffers[shard] = to;
+    this.#words[shard] = noWords;
+    this.#sequences[shard] = -1;
+  }
+
+  /** Where a blob is; undefined when there is none; `unknown` when only the writer can tell. */
+  find(hash: BlobHash): BlobRow | undefined | 'unknown' {
+    return this.#read(this.#mix(hash), hash, findRow);
+  }
+
+  /**
+   * Like `find`, for the sizes of many blobs. A blob with one of the `hidden`
+   * flags counts as absent. `BlobTable.sizesOf` says why slots are touched first.
+   */
+  sizesOf(hashes: readonly BlobHash[], hidden: number): (number | undefined | 'unknown')[] {
+    const mixed = new Uint32Array(hashes.length);
+    let touched = 0;
+    for (let i = 0; i < hashes.length; i++) {
+      const mix = this.#mix(hashes[i]!);
+      mixed[i] = mix;
+      const words = this.#words[shardOfMix(mix)]!;
+      if (words.length > 0) touched |= words[homeOf(words, mix)]!;
+    }
+    // Stored, so that the compiler does not drop the loop above.
+    this.#touched ^= touched;
+    const findSize = (words: Words, mixed: number, hash: BlobHash): number | undefined => {
+      const at = findSlot(words, mixed, hash);
+      return at < 0 || hasFlags(words, at, hidden) ? undefined : readSize(words, at);
+    };
+    return hashes.map((hash, index) => this.#read(mixed[index]!, hash, findSize));
+  }
+
+  #mix(hash: BlobHash): number {
+    const { secret } = this.#table;
+    return mixHash(hash, secret[0], secret[1]);
+  }
+
+  /** The result of a search in the blob's shard during which the shard did not change. */
+  #read<T>(
+    mixed: number,
+    hash: BlobHash,
+    search: (words: Words, mixed: number, hash: BlobHash) => T | undefined,
+  ): T | undefined | 'unknown' {
+    const { control } = this.#table;
+    const shard = shardOfMix(mixed);
+    const sequenceAt = controlWordsPerShard * shard + sequenceWord;
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      const before = Atomics.load(control, sequenceAt);
+      if ((before & 1) !== 0) continue;
+      const words = this.#sequences[shard] === before ? this.#words[shard]! : this.#wordsOf(shard, before);
+      if (words === undefined) return 'unknown';
+      const found = search(words, mixed, hash);
+      const after = keepsReadsInOrder ? Atomics.load(control, sequenceAt) : Atomics.add(control, sequenceAt, 0);
+      if (after !== before) continue;
+      return found === undefined && Atomics.load(control, partialWord) !== 0 ? 'unknown' : found;
+    }
+    return 'unknown';
+  }
+
+  /** The slots of a shard that had this sequence number a moment ago; undefined if the view does not have their buffer yet. */
+  #wordsOf(shard: number, sequence: number): Words | undefined {
+    const { control } = this.#table;
+    const base = controlWordsPerShard * shard;
+    const { buffer, number } = this.#buffers[shard]!;
+    if (Atomics.load(control, base + bufferWord) !== number) return undefined;
+    const length = Atomics.load(control, base + capacityWord) * wordsPerSlot;
+    let words = this.#words[shard]!;
+    if (words.length !== length) {
+      if (4 * length > buffer.byteLength) return undefined;
+      words = new Uint32Array(buffer, 0, length);
+      this.#words[shard] = words;
+    }
+    if (Atomics.load(control, base + sequenceWord) === sequence) this.#sequences[shard] = sequence;
+    return words;
+  }
+}
+
+function findRow(words: Words, mixed: number, hash: BlobHash): BlobRow | undefined {
+  const at = findSlot(words, mixed, hash);
+  return at < 0 ? undefined : readRow(words, at);
+}

@@ -1,0 +1,86 @@
+// When the blobs of a store were last checked. There is no time for each blob, but one for each of 256 parts, which the first
+// byte of the hash tells apart. If a part was checked at some time, each of its blobs was whole then or later: a blob that was
+// stored after the check was hashed as it came. The record is the file `scrub` in the data directory; docs/FORMATS.md has it.
+
+import { join } from 'node:path';
+import { type BlobHash, hashHex, parseHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { crc32Text } from '../../base/node/crc32.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+
+export const scrubPartCount = 256;
+
+/** The check of a part that is not finished. */
+export interface PartUnderWay {
+  readonly part: number;
+  /** When it began, in Unix time. */
+  readonly began: number;
+  /** The last blob that was read, if one was. */
+  readonly after: BlobHash | undefined;
+  /** Blobs that could not be read so far. */
+  readonly unreadable: number;
+}
+
+export interface ScrubRecord {
+  /** When the last finished check of each part began, in Unix time; 0 if there was none. */
+  readonly lookedAt: readonly number[];
+  /** How many blobs of each part could not be read then. */
+  readonly unreadable: readonly number[];
+  readonly underWay: PartUnderWay | undefined;
+}
+
+const nothing = Array.from({ length: scrubPartCount }, () => 0);
+export const emptyScrubRecord: ScrubRecord = { lookedAt: nothing, unreadable: nothing, underWay: undefined };
+
+/** The last hash before this part; undefined for the first part. */
+export function beforePart(part: number): BlobHash | undefined {
+  return part === 0 ? undefined : parseHash((part - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
+}
+
+/** Where the record is kept. */
+export interface ScrubRecordPlace {
+  /** Undefined if there is no record. Throws `corrupt` if it is damaged. */
+  read(): Promise<ScrubRecord | undefined>;
+  write(record: ScrubRecord): Promise<void>;
+}
+
+export function scrubFile(fs: FileSystem, directory: string): ScrubRecordPlace {
+  const path = join(directory, 'scrub');
+  return {
+    async read() {
+      const file = await fs.open(path, 'read');
+      if (file === undefined) return undefined;
+      try {
+        const bytes = Buffer.alloc(limits.scrubFileBytesMax);
+        return decode(bytes.toString('latin1', 0, await file.read(bytes, 0)), path);
+      } finally {
+        await file.close();
+      }
+    },
+    write: (record) => replaceFile(fs, path, Buffer.from(encode(record))),
+  };
+}
+
+function encode({ lookedAt, unreadable, underWay }: ScrubRecord): string {
+  const after = underWay?.after && hashHex(underWay.after);
+  const line = JSON.stringify({ version: 1, lookedAt, unreadable, underWay: underWay && { ...underWay, after } });
+  return `${line}\n${checksumOf(line)}\n`;
+}
+
+function decode(text: string, path: string): ScrubRecord {
+  const [line = '', checksum, end] = text.split('\n');
+  if (checksum !== checksumOf(line) || end !== '') throw new CairnError('corrupt', `${path} is damaged`);
+  const { version, lookedAt, unreadable, underWay } = JSON.parse(line);
+  if (version !== 1) throw new CairnError('corrupt', `${path} is of version ${version}`);
+  return {
+    lookedAt,
+    unreadable,
+    underWay: underWay && { ...underWay, after: underWay.after && parseHash(underWay.after) },
+  };
+}
+
+function checksumOf(line: string): string {
+  return crc32Text(Buffer.from(line));
+}

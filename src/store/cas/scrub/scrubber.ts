@@ -1,0 +1,283 @@
+// Reads old blobs again, so that damage is found while there may still be another copy of their bytes. The store is checked in
+// 256 parts, always the part whose last check is the longest ago, so a restart never leaves the same blobs for last. In the
+// background the parts are spread evenly over the time of a round, and most of the disk's time is left to others. `scrubNow`
+// checks all parts without a pause. Only one part is checked at a time.
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { allDone } from '../../../base/async/all-done.js';
+import type { BackgroundTime } from '../../../base/async/background-time.js';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { Places } from '../../../base/async/semaphore.js';
+import { type Clock, sleep } from '../../../base/clock.js';
+import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
+import { CairnError, errorCode } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { LocalStore } from '../local-store.js';
+import {
+  beforePart,
+  emptyScrubRecord,
+  type PartUnderWay,
+  type ScrubRecord,
+  type ScrubRecordPlace,
+  scrubPartCount,
+} from '../scrub-record.js';
+import type { StoreReport } from '../store-report.js';
+
+export interface ScrubberParts {
+  readonly store: Pick<LocalStore, 'list' | 'verify' | 'damagedCount'>;
+  readonly place: ScrubRecordPlace;
+  readonly clock: Clock;
+  readonly background: BackgroundTime;
+  readonly report: StoreReport;
+  /** Checks the notes whose keys begin with this byte; undefined where there are none. */
+  readonly checkNotes?: ((firstByte: number) => Promise<void>) | undefined;
+  /** Called with each blob that is found damaged, to store its bytes again from another copy. Must not throw. */
+  readonly mend?: ((hash: BlobHash) => Promise<void>) | undefined;
+}
+
+/** What a scrub has come across. */
+export interface Scrubbed {
+  readonly blobs: number;
+  readonly bytes: number;
+  readonly damaged: number;
+  /** Blobs that the disk failed to read. They may be whole, and are not set aside. */
+  readonly unreadable: number;
+}
+
+export interface ScrubState {
+  /** Every blob not counted below was whole at this time or later, in Unix time. 0 before the first round is over. */
+  readonly checkedSince: number;
+  /** The part of the store that was checked at least once, from 0 to 1. */
+  readonly checkedPart: number;
+  readonly damaged: number;
+  readonly unreadable: number;
+}
+
+export interface ScrubOptions {
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: ((scrubbed: Scrubbed) => void) | undefined;
+}
+
+const { scrubRoundMilliseconds: roundTime } = limits;
+const partTime = roundTime / scrubPartCount;
+
+export class Scrubber {
+  readonly #parts: ScrubberParts;
+  #record: ScrubRecord;
+  #isSaved = true;
+  #savedAt: number;
+  readonly #closing = new AbortController();
+  readonly #turns = new Places(1);
+  #background: Promise<void> | undefined;
+  /** Calls of `scrubNow` under way: while there are any, nothing pauses. */
+  #hurried = 0;
+
+  private constructor(parts: ScrubberParts, record: ScrubRecord) {
+    this.#parts = parts;
+    this.#record = record;
+    this.#savedAt = parts.clock.monotonic();
+  }
+
+  static async open(parts: ScrubberParts): Promise<Scrubber> {
+    const record = await parts.place.read().catch((err: unknown) => {
+      if (errorCode(err) !== 'corrupt') throw err;
+      parts.report('warn', 'when blobs were last checked is not known any more', { err });
+      return undefined;
+    });
+    return new Scrubber(parts, record ?? emptyScrubRecord);
+  }
+
+  /** Starts to check blobs in the background. */
+  start(): void {
+    this.#background ??= this.#goRound();
+  }
+
+  get state(): ScrubState {
+    const { lookedAt, unreadable } = this.#record;
+    return {
+      checkedSince: Math.min(...lookedAt),
+      checkedPart: lookedAt.filter((time) => time > 0).length / scrubPartCount,
+      damaged: this.#parts.store.damagedCount,
+      unreadable: unreadable.reduce((sum, count) => sum + count, 0),
+    };
+  }
+
+  /** A blob of this hash that is in the store was whole at this time or later, in Unix time. Undefined if it was never checked. */
+  checkedSince(hash: BlobHash): number | undefined {
+    const { lookedAt, underWay } = this.#record;
+    const part = hash[0]!;
+    if (underWay?.part === part && underWay.after && Buffer.compare(hash, underWay.after) <= 0) return underWay.began;
+    return lookedAt[part] || undefined;
+  }
+
+  /** Checks every blob, as fast as possible. Throws `canceled` when the signal is raised. */
+  async scrubNow({ signal, onProgress = () => {} }: ScrubOptions = {}): Promise<Scrubbed> {
+    let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
+    this.#hurried++;
+    try {
+      await this.#turns.run(async () => {
+        // Blobs that were checked before the call are checked again.
+        this.#change({ underWay: undefined });
+        for (const part of this.#byAge()) {
+          await this.#lookAt(part, signal, (found) => {
+            total = sum(total, found);
+            onProgress(total);
+          });
+        }
+      });
+    } finally {
+      this.#hurried--;
+    }
+    return total;
+  }
+
+  /** Stops at the next piece of a blob, and saves the record. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#background;
+    await this.#turns.settled();
+    if (!this.#isSaved) await this.#save();
+  }
+
+  /** Never rejects. */
+  async #goRound(): Promise<void> {
+    const { clock, report } = this.#parts;
+    const { signal } = this.#closing;
+    for (let pause: number = limits.scrubDelayMilliseconds; ; ) {
+      await sleep(clock, pause, signal);
+      if (signal.aborted) return;
+      pause = await this.#turns
+        .run(async () => {
+          await this.#lookAt(this.#record.underWay?.part ?? this.#byAge()[0]!, undefined, () => {});
+          return this.#dueIn();
+        })
+        .catch((err: unknown) => {
+          if (!signal.aborted) report('warn', 'old blobs were not checked', { err });
+          return partTime;
+        });
+    }
+  }
+
+  /** The pause until the next part: none if a part was not checked for longer than a round takes. */
+  #dueIn(): number {
+    const { lookedAt } = this.#record;
+    const now = this.#parts.clock.now();
+    if (Math.min(...lookedAt) <= now - roundTime) return 0;
+    // The system's clock may have been set back.
+    return Math.min(partTime, Math.max(0, Math.max(...lookedAt) + partTime - now));
+  }
+
+  /** All parts, in the order of their last checks. */
+  #byAge(): number[] {
+    const { lookedAt } = this.#record;
+    return [...lookedAt.keys()].sort((a, b) => lookedAt[a]! - lookedAt[b]!);
+  }
+
+  #change(change: Partial<ScrubRecord>): void {
+    this.#record = { ...this.#record, ...change };
+    this.#isSaved = false;
+  }
+
+  /** Checks a part, or the rest of it if it is under way. */
+  async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
+    const { store, clock } = this.#parts;
+    let at: PartUnderWay = this.#record.underWay ?? { part, began: clock.now(), after: undefined, unreadable: 0 };
+    const rest = this.#pace(signal);
+    for (let isLast = false; !isLast; ) {
+      this.#refuseWhenStopped(signal);
+      const listed = await store.list({ after: at.after ?? beforePart(part), limit: limits.scrubListCountMax });
+      const digests = listed.filter(({ hash }) => hash[0] === part);
+      isLast = digests.length < limits.scrubListCountMax;
+      while (digests.length > 0) {
+        this.#refuseWhenStopped(signal);
+        const group = digests.splice(0, this.#hurried > 0 ? limits.scrubConcurrencyMax : 1);
+        // When one fails, the others must be over before the store may be closed.
+        const checks = group.map((digest) => this.#check(digest, at.unreadable, rest));
+        const found = (await allDone<Scrubbed[]>(checks)).reduce(sum);
+        at = { ...at, after: group.at(-1)!.hash, unreadable: at.unreadable + found.unreadable };
+        this.#change({ underWay: at });
+        onFound(found);
+        await this.#saveSometimes();
+      }
+    }
+    await this.#parts.checkNotes?.(part);
+    const { lookedAt, unreadable } = this.#record;
+    this.#change({
+      lookedAt: lookedAt.with(part, at.began),
+      unreadable: unreadable.with(part, at.unreadable),
+      underWay: undefined,
+    });
+    await this.#saveSometimes();
+  }
+
+  async #check({ hash, size }: Digest, unreadable: number, rest: (bytes: number) => Promise<void>): Promise<Scrubbed> {
+    const { store, mend, report } = this.#parts;
+    const found = { blobs: 1, bytes: size, damaged: 0, unreadable: 0 };
+    try {
+      if ((await store.verify(hash, rest)) !== 'damaged') return found;
+      await mend?.(hash);
+      return { ...found, damaged: 1 };
+    } catch (err) {
+      if (errorCode(err) !== 'storage') throw err;
+      if (unreadable < limits.scrubUnreadableLoggedCountMax) {
+        report('error', 'the disk cannot read a blob', { blob: formatHash(hash), err });
+      }
+      return { ...found, unreadable: 1 };
+    }
+  }
+
+  /** Returns a function that pauses after each read, so that others get the thread and the disk. */
+  #pace(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
+    const { clock, background } = this.#parts;
+    let resumed = clock.monotonic();
+    let worked = 0;
+    let bytesRead = 0;
+    return async (bytes) => {
+      const step = clock.monotonic() - resumed;
+      if (this.#hurried > 0) {
+        if (step < limits.scrubTurnMillisecondsMax) return;
+        await nextTurn();
+      } else {
+        worked += step;
+        bytesRead += bytes;
+        const atRate = (1000 * bytesRead) / limits.scrubBytesPerSecondMax - worked;
+        if (Math.max(atRate, (limits.backgroundTimeParts - 1) * worked) >= limits.scrubPauseMillisecondsMin) {
+          await sleep(clock, Math.max(atRate, background.restAfter(worked)), this.#closing.signal);
+          worked = 0;
+          bytesRead = 0;
+        }
+      }
+      this.#refuseWhenStopped(signal);
+      resumed = clock.monotonic();
+    };
+  }
+
+  #refuseWhenStopped(signal: AbortSignal | undefined): void {
+    refuseWhenCanceled(signal);
+    if (this.#closing.signal.aborted) throw new CairnError('unavailable', 'the store is being closed');
+  }
+
+  async #saveSometimes(): Promise<void> {
+    if (this.#parts.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
+  }
+
+  /** Never rejects: if the record cannot be written, a restart only checks more blobs again. */
+  async #save(): Promise<void> {
+    const { place, clock, report } = this.#parts;
+    this.#savedAt = clock.monotonic();
+    this.#isSaved = true;
+    await place.write(this.#record).catch((err: unknown) => {
+      this.#isSaved = false;
+      report('warn', 'it was not written down which blobs were checked', { err });
+    });
+  }
+}
+
+function sum(a: Scrubbed, b: Scrubbed): Scrubbed {
+  return {
+    blobs: a.blobs + b.blobs,
+    bytes: a.bytes + b.bytes,
+    damaged: a.damaged + b.damaged,
+    unreadable: a.unreadable + b.unreadable,
+  };
+}

@@ -1,0 +1,74 @@
+// What the thread that owns a store answers the others, which read its table and files themselves: see `store-owner.ts`.
+
+import type { BlobStore, NamedBlob, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
+import type { BlobHash, Digest } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { DiskReserve } from '../../lib/log/disk-reserve.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import type { LogPosition } from '../../lib/log/record.js';
+import type { LocalNotes } from './key-records/local-key-records.js';
+import type { CommitOptions, StoreOwner } from './main-thread-store.js';
+import type { Catalog } from './rows/catalog.js';
+import type { Spooled } from './writes/spool.js';
+
+export interface ServeThreadsParts {
+  readonly fs: FileSystem;
+  readonly catalog: Catalog;
+  readonly reserve: DiskReserve;
+  readonly store: Pick<BlobStore, 'delete' | 'list' | 'usage'>;
+  readonly notes: LocalNotes;
+  refuseWhenClosed(): void;
+  /** Commits what another thread has spooled. The store stays open until that is done. */
+  commit(spooled: Promise<Spooled>, options: CommitOptions): Promise<WriteResult>;
+  /** Stores blobs whose bytes have been checked. */
+  commitMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
+  /** See `Committer`. */
+  whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
+  damaged(hash: BlobHash, copy: LogPosition, error: CairnError): Promise<void>;
+}
+
+export function serveThreads(parts: ServeThreadsParts): StoreOwner {
+  const { fs, catalog, reserve, store, notes } = parts;
+  return {
+    async find(hashes) {
+      parts.refuseWhenClosed();
+      return catalog.rows(hashes);
+    },
+    async commitLarge(digest, path, checksums, options = {}) {
+      parts.refuseWhenClosed();
+      return parts.commit(takeOver(fs, digest, path, checksums), options);
+    },
+    commitMany: (blobs, options) => parts.commitMany(blobs, options),
+    async stored(hash, signal) {
+      let stopWaiting = () => {};
+      try {
+        return await new Promise<Digest | undefined>((resolve) => {
+          stopWaiting = parts.whenStored(hash, resolve);
+          signal.addEventListener('abort', () => resolve(undefined), { once: true });
+          if (signal.aborted) resolve(undefined);
+        });
+      } finally {
+        stopWaiting();
+      }
+    },
+    damaged: (hash, copy, reason) => parts.damaged(hash, copy, new CairnError('corrupt', reason)),
+    delete: (hashes, options) => store.delete(hashes, options),
+    list: (options) => store.list(options),
+    usage: () => store.usage(),
+    lookForRoom: () => reserve.refill(),
+    writeNotes: (some) => notes.write(some),
+    noteWritten: (key, signal) => notes.written(key, signal),
+  };
+}
+
+/** Takes over a large blob that another thread has spooled. Removes its file if that cannot be opened. */
+async function takeOver(fs: FileSystem, digest: Digest, path: string, checksums: Uint8Array): Promise<Spooled> {
+  try {
+    const file = await fs.open(path, 'write');
+    if (file === undefined) throw new CairnError('storage', `${path} is missing`);
+    return { kind: 'large', digest, file, checksums };
+  } catch (error) {
+    await fs.remove(path).catch(() => {});
+    throw error;
+  }
+}

@@ -1,0 +1,267 @@
+// A local store, used from a thread that does not own it. This thread looks blobs up in the owner's table and reads
+// their bytes from the store's files, without asking the owner. It also hashes and spools what is written. The
+// owner commits, deletes and lists, and answers what the table does not tell. Each call sees all changes that the owner
+// has answered before, through whichever thread.
+
+import { refuseWhenCanceled } from '../../base/async/interruptible.js';
+import { GatheredWrites } from '../../base/batched-writes.js';
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { checkExpected } from '../../base/expected-blob.js';
+import type { NoteStore } from '../../base/key-record-store.js';
+import { limits } from '../../base/limits.js';
+import type { Random } from '../../base/random.js';
+import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { digestBlob } from '../../lib/blake3/hasher.js';
+import { diskIsFull } from '../../lib/log/disk-reserve.js';
+import type { FileSystem } from '../../lib/log/file-system.js';
+import { SegmentFiles } from '../../lib/log/segment-files.js';
+import { openSharedLargeFile } from './files/large-files.js';
+import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
+import { OpenLargeFiles } from './files/open-large-files.js';
+import { TemporaryFiles } from './files/temporary-files.js';
+import { SharedNotes } from './key-records/shared-key-records.js';
+import type { SharedChange, SharedParts, StoreOwner } from './main-thread-store.js';
+import type { BlobRow } from './rows/blob-table.js';
+import { hiddenFlags, isHidden, unlessNote } from './rows/table-slot.js';
+import { TableView } from './rows/table-view.js';
+import { dropSpooled, type Spooled } from './writes/spool.js';
+import { type Committer, writeSource } from './writes/write-source.js';
+
+export interface SharedStoreParts {
+  readonly shared: SharedParts;
+  readonly owner: StoreOwner;
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export class SharedStore implements BlobStore {
+  readonly #parts: SharedStoreParts;
+  readonly #view: TableView;
+  readonly #segments: SegmentFiles;
+  readonly #openFiles: OpenLargeFiles;
+  readonly #temporary: TemporaryFiles;
+  readonly #places: BlobPlaces;
+  readonly #committer: Committer;
+  readonly #smallCommits: GatheredWrites;
+  readonly #smallParts: GatheredWrites;
+  readonly notes: NoteStore;
+  readonly #underWay = new Set<Promise<unknown>>();
+  #isFull: boolean;
+  #closing: Promise<void> | undefined;
+
+  constructor(parts: SharedStoreParts) {
+    const { shared, owner, fs, clock, random } = parts;
+    this.#parts = parts;
+    this.#view = new TableView(shared.table);
+    this.#segments = new SegmentFiles(fs, shared.logDirectory);
+    this.#openFiles = new OpenLargeFiles(clock);
+    this.#isFull = shared.isFull;
+    const refuseWhenFull = () => {
+      if (this.#isFull) throw diskIsFull();
+    };
+    this.#temporary = new TemporaryFiles(fs, random, shared.directory, refuseWhenFull, shared.temporaryPrefix);
+    this.#places = {
+      find: (hash) => {
+        const row = this.#row(hash);
+        return row instanceof Promise ? row.then(unlessNote) : unlessNote(row);
+      },
+      openRecord: (at, lengthHint) => this.#segments.openRecord(at, lengthHint),
+      openRecordNow: (at, lengthHint) => this.#segments.openRecordNow(at, lengthHint),
+      openLarge: (name, digest) => openSharedLargeFile(fs, shared.directory, name, digest),
+      closeLarge: (file) => file.close(),
+      openFiles: this.#openFiles,
+      // The reader must get its error even if the owner cannot be told.
+      damaged: (hash, row, error) => owner.damaged(hash, row, String(error)).catch(() => {}),
+    };
+    const notePlaces = { ...this.#places, find: (key: BlobHash) => this.#row(key) };
+    this.notes = new SharedNotes({ places: notePlaces, owner, clock });
+    this.#smallCommits = new GatheredWrites((blobs) => owner.commitMany(blobs, {}));
+    this.#smallParts = new GatheredWrites((blobs) => owner.commitMany(blobs, { part: true }));
+    this.#committer = {
+      durability: shared.durability,
+      commit: (spooled, options) => this.#commit(spooled, options),
+      whenStored: (hash, callback) => {
+        let stop: AbortController | undefined;
+        // Most uploads end before it is worth asking.
+        const cancel = clock.after(limits.sharedStoredQuestionMilliseconds, () => {
+          stop = new AbortController();
+          const { signal } = stop;
+          // If the owner does not answer, the write goes on with what its own sender brings.
+          owner.stored(hash, signal).then(
+            (stored) => stored && !signal.aborted && callback(stored),
+            () => {},
+          );
+        });
+        return () => {
+          cancel();
+          stop?.abort();
+        };
+      },
+      existed: (digest) => ({ digest, existed: true, durability: shared.durability }),
+    };
+  }
+
+  /** Must be called with every change that the owner reports. */
+  changed(change: SharedChange): void {
+    switch (change.kind) {
+      case 'moved':
+        this.#view.moved(change.shard, change.to);
+        break;
+      case 'segment-removed':
+        this.#openFiles.forgetSegment(change.segment);
+        this.#segments.forget(change.segment);
+        break;
+      case 'large-blob-removed':
+        // There is no need to wait until the file is closed.
+        this.#openFiles.forget(change.hash).catch(() => {});
+        break;
+      case 'full':
+        this.#isFull = change.isFull;
+    }
+  }
+
+  #refuseWhenClosed(): void {
+    if (this.#closing !== undefined) throw new CairnError('unavailable', 'the store is closed');
+  }
+
+  /** Of a blob or a note. */
+  #row(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined> {
+    this.#refuseWhenClosed();
+    const row = this.#view.find(hash);
+    return row === 'unknown' ? this.#parts.owner.find([hash]).then(([found]) => found) : row;
+  }
+
+  async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    const unknown: number[] = [];
+    const stats = this.#view.sizesOf(hashes, hiddenFlags(options)).map((size, index): BlobStat | undefined => {
+      if (typeof size === 'number') return { size };
+      if (size === 'unknown') unknown.push(index);
+      return size === undefined && isEmptyBlob(hashes[index]!) ? { size: 0 } : undefined;
+    });
+    if (unknown.length === 0) return stats;
+    const rows = await this.#parts.owner.find(unknown.map((index) => hashes[index]!));
+    for (const [i, row] of rows.entries()) {
+      const index = unknown[i]!;
+      if (row !== undefined && !isHidden(row, options)) stats[index] = { size: row.size };
+      else if (isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
+    }
+    return stats;
+  }
+
+  open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    return openBlob(this.#places, hash);
+  }
+
+  readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    const find = () => {
+      this.#refuseWhenClosed();
+      const row = this.#view.find(hash);
+      return row === 'unknown' ? undefined : unlessNote(row);
+    };
+    return readBlobNow(this.#places, hash, find, target);
+  }
+
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    return this.#tracked(this.#write(source, options));
+  }
+
+  async #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
+    if (this.#isFull) await this.#parts.owner.lookForRoom();
+    return writeSource(this.#committer, this.#temporary, source, options);
+  }
+
+  async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+    const { owner } = this.#parts;
+    const { digest } = spooled;
+    try {
+      checkExpected(expect, digest);
+      if (digest.size === 0) return this.#committer.existed(emptyDigest);
+      const smallCommits = part ? this.#smallParts : this.#smallCommits;
+      if (spooled.kind === 'packed') return await smallCommits.write({ digest, bytes: spooled.bytes });
+      await spooled.file.close();
+    } catch (error) {
+      await dropSpooled(this.#temporary, spooled);
+      throw error;
+    }
+    // From here on the file belongs to the owner, even if the commit fails.
+    return owner.commitLarge(digest, spooled.file.path, spooled.checksums, { part });
+  }
+
+  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
+    this.#refuseWhenClosed();
+    refuseMoreCopies(1, options);
+    const refused = blobs.map((blob) => refusalOf(blob, options.signal));
+    const good = blobs.filter((_blob, index) => refused[index] === undefined);
+    const answers = good.length === 0 ? [] : await this.#tracked(this.#parts.owner.commitMany(good, options));
+    let next = 0;
+    return refused.map((refusal) => refusal ?? answers[next++]!);
+  }
+
+  async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    this.#refuseWhenClosed();
+    return this.#tracked(this.#parts.owner.delete(hashes, options));
+  }
+
+  async list(options: ListOptions): Promise<Digest[]> {
+    this.#refuseWhenClosed();
+    return this.#parts.owner.list(options);
+  }
+
+  async usage(): Promise<StoreUsage> {
+    this.#refuseWhenClosed();
+    return this.#parts.owner.usage();
+  }
+
+  async #tracked<T>(writing: Promise<T>): Promise<T> {
+    this.#underWay.add(writing);
+    try {
+      return await writing;
+    } finally {
+      this.#underWay.delete(writing);
+    }
+  }
+
+  /** Waits for writes under way. The owner's store stays open. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    await Promise.allSettled([...this.#underWay]);
+    await this.#openFiles.close();
+    this.#segments.close();
+  }
+}
+
+function refusalOf({ digest, bytes }: NamedBlob, signal: AbortSignal | undefined): CairnError | undefined {
+  try {
+    refuseWhenCanceled(signal);
+    checkExpected(digest, digestBlob(bytes));
+    return undefined;
+  } catch (error) {
+    if (error instanceof CairnError) return error;
+    throw error;
+  }
+}

@@ -1,0 +1,207 @@
+// The file `CAIRN` in a data directory names the store, and says which versions may use the directory. It is
+// text of lines `key value`, the last one a CRC-32 of all before it. Changes replace it as a whole. That is
+// why the lock is on a file of its own, `LOCK`: only one process at a time holds it and uses the directory.
+//
+// Three sets of feature bits tell a version that does not know one of the bits what it may do with the
+// directory: use it freely (compatible), only read it (read-only), or nothing (incompatible). Two bits are in
+// use, both incompatible: the log has records of parts, or of notes.
+
+import { join, resolve } from 'node:path';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { crc32Text } from '../../base/node/crc32.js';
+import { systemCode } from '../../base/node/system-error.js';
+import { type Random, uniqueName } from '../../base/random.js';
+import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
+import { replaceFile } from '../../lib/log/replace-file.js';
+
+export interface StoreFileParts {
+  readonly fs: FileSystem;
+  readonly directory: string;
+  readonly random: Random;
+}
+
+export interface StoreFile {
+  /** 32 hex digits, chosen when the directory was first used. */
+  readonly id: string;
+  /** Makes versions that do not know such records refuse the directory. Resolves when that is durable. */
+  allow(records: NewerRecords): Promise<void>;
+  /** Releases the lock, so that another process can use the directory. May be called again. */
+  release(): Promise<void>;
+}
+
+const fileName = 'CAIRN';
+const lockName = 'LOCK';
+/** The text of `LOCK`: the process id of its holder, or nothing when no process uses the directory. */
+const lockNote = /^(?:(\d{1,10})\n)?$/;
+const firstLine = 'CAIRN blob store';
+const formatVersion = 1;
+const noBits = '00000000';
+const incompatibleBits = { parts: 1, notes: 2 } as const;
+/** Kinds of records that the first version did not know. */
+export type NewerRecords = keyof typeof incompatibleBits;
+
+/**
+ * Locks the directory for this process, and makes it a store if it is empty. Throws
+ * `failed_precondition` if another process uses it, a newer version wrote it, or it holds
+ * files that are not Cairn's, which stay untouched. Throws `corrupt` if `CAIRN` is damaged.
+ */
+export async function openStoreFile(parts: StoreFileParts): Promise<StoreFile> {
+  const { fs, directory } = parts;
+  await fs.makeDirectory(directory);
+  if ((await readStoreId(parts)) === undefined) await refuseForeign(parts);
+  const lock = await lockStore(parts);
+  try {
+    const id = (await readStoreId(parts)) ?? (await createStoreId(parts));
+    const allowed = new Map<NewerRecords, Promise<void>>();
+    /** Changes of the file, one after the other. */
+    let changed: Promise<unknown> = Promise.resolve();
+    let released: Promise<void> | undefined;
+    return {
+      id,
+      allow(records) {
+        let allowing = allowed.get(records);
+        if (allowing === undefined) {
+          allowing = changed.then(() => setIncompatible(parts, incompatibleBits[records]));
+          allowed.set(records, allowing);
+          changed = allowing.catch(() => allowed.delete(records));
+        }
+        return allowing;
+      },
+      release() {
+        released ??= lock.release();
+        return released;
+      },
+    };
+  } catch (error) {
+    await lock.release();
+    throw error;
+  }
+}
+
+/** Takes the lock of a data directory. Throws `failed_precondition` if another process has it. */
+export async function lockStore({ fs, directory }: Pick<StoreFileParts, 'fs' | 'directory'>): Promise<FileLock> {
+  const lock = await fs.lock(join(directory, lockName), `${process.pid}\n`);
+  if (!('heldBy' in lock)) return lock;
+  const pid = lockNote.exec(lock.heldBy)?.[1];
+  const holder = pid === undefined ? 'another process' : `another process (${pid}, says its LOCK file)`;
+  throw new CairnError('failed_precondition', `the data directory ${directory} is in use by ${holder}`);
+}
+
+/** Names that file systems and desktops create by themselves. A directory with nothing else counts as empty. */
+const furniture = new Set([
+  'lost+found',
+  '.snapshot',
+  '.snapshots',
+  '.DS_Store',
+  '.Spotlight-V100',
+  '.TemporaryItems',
+  '.Trashes',
+  '.fseventsd',
+  '$RECYCLE.BIN',
+  'System Volume Information',
+]);
+
+/** Refuses a directory without a store's file, unless it is empty, or a first start was broken off in it. */
+async function refuseForeign(parts: StoreFileParts): Promise<void> {
+  const { fs, directory } = parts;
+  for (const name of await fs.list(directory)) {
+    if (furniture.has(name) || (await isBegun(fs, directory, name))) continue;
+    // Another process may have made the store just now.
+    if ((await readStoreId(parts)) !== undefined) return;
+    throw new CairnError(
+      'failed_precondition',
+      `${resolve(directory)} holds other things (${name}), and no Cairn store. Nothing was changed: name a new or an empty directory`,
+    );
+  }
+}
+
+async function isBegun(fs: FileSystem, directory: string, name: string): Promise<boolean> {
+  if (name === `${fileName}.new`) return true;
+  if (name === lockName) return lockNote.test((await readText(fs, join(directory, name))) ?? name);
+  // Version 0.1 made the first accounts before the store.
+  return name === 'meta' && (await fs.list(join(directory, name))).includes('CURRENT');
+}
+
+/** Undefined if there is no store. Throws `corrupt` if its file is damaged. */
+export async function readStoreId({
+  fs,
+  directory,
+}: Pick<StoreFileParts, 'fs' | 'directory'>): Promise<string | undefined> {
+  const path = join(directory, fileName);
+  const text = await readText(fs, path);
+  return text === undefined ? undefined : parseStoreText(text, path);
+}
+
+async function createStoreId({ fs, directory, random }: StoreFileParts): Promise<string> {
+  const id = uniqueName(random);
+  await replaceFile(fs, join(directory, fileName), new TextEncoder().encode(formatStoreText(id)));
+  return id;
+}
+
+async function setIncompatible({ fs, directory }: StoreFileParts, bit: number): Promise<void> {
+  const path = join(directory, fileName);
+  const text = (await readText(fs, path)) ?? '';
+  const body = text.slice(0, text.lastIndexOf('crc '));
+  const changed = body.replace(/(?<=\nincompatible )[0-9a-f]{8}(?=\n)/, (bits) =>
+    (Number.parseInt(bits, 16) | bit).toString(16).padStart(8, '0'),
+  );
+  if (changed !== body) await replaceFile(fs, path, new TextEncoder().encode(sealed(changed)));
+}
+
+/** Undefined if there is no such file, or a directory in its place. */
+async function readText(fs: FileSystem, path: string): Promise<string | undefined> {
+  const file = await fs.open(path, 'read');
+  if (file === undefined) return undefined;
+  try {
+    const bytes = new Uint8Array(limits.storeFileBytesMax + 1);
+    const length = await file.read(bytes, 0);
+    return Buffer.from(bytes.buffer, 0, length).toString('latin1');
+  } catch (error) {
+    if (error instanceof CairnError && systemCode(error.cause) === 'EISDIR') return undefined;
+    throw error;
+  } finally {
+    await file.close();
+  }
+}
+
+function formatStoreText(id: string): string {
+  const lines = [
+    firstLine,
+    `store ${id}`,
+    `format ${formatVersion}`,
+    `compatible ${noBits}`,
+    `read-only ${noBits}`,
+    `incompatible ${noBits}`,
+  ];
+  return sealed(`${lines.join('\n')}\n`);
+}
+
+function sealed(text: string): string {
+  return `${text}crc ${checksumOf(text)}\n`;
+}
+
+/** The store's id. Lines that newer versions may have added are skipped: the feature bits say whether that is safe. */
+function parseStoreText(text: string, path: string): string {
+  const damaged = () => new CairnError('corrupt', `${path} is damaged: it should begin with "${firstLine}"`);
+  const newer = () => new CairnError('failed_precondition', `${path} was written by a newer Cairn`);
+  const checked = /^([\s\S]*\n)crc ([0-9a-f]{8})\n$/.exec(text);
+  if (checked === null || text.length > limits.storeFileBytesMax) throw damaged();
+  const [, body, checksum] = checked;
+  if (checksumOf(body!) !== checksum || !body!.startsWith(`${firstLine}\n`)) throw damaged();
+  const field = (key: string, shape: string): string => {
+    const value = new RegExp(`\\n${key} (${shape})\\n`).exec(body!)?.[1];
+    if (value === undefined) throw damaged();
+    return value;
+  };
+  if (Number(field('format', '\\d{1,9}')) > formatVersion) throw newer();
+  const known = incompatibleBits.parts | incompatibleBits.notes;
+  if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~known) !== 0) throw newer();
+  // A store always writes, so a directory that it may only read is of no use.
+  if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();
+  return field('store', '[0-9a-f]{32}');
+}
+
+function checksumOf(text: string): string {
+  return crc32Text(Buffer.from(text, 'latin1'));
+}

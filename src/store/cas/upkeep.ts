@@ -1,0 +1,90 @@
+// What a store does in the background, one thing after the other: every few seconds, or when the index lags far behind, it
+// brings the index up to date, saves the table if much has changed, compacts a segment if that is worth it, and restores the
+// disk reserve. A failure is reported, and the work is tried again in the next round. It costs space or time, never a blob.
+
+import type { Clock } from '../../base/clock.js';
+import type { DiskReserve } from '../../lib/log/disk-reserve.js';
+import type { Compactor } from './compactor.js';
+import type { Catalog } from './rows/catalog.js';
+import type { TableSource } from './rows/table-file.js';
+import type { StoreReport } from './store-report.js';
+
+export interface UpkeepParts {
+  readonly catalog: Catalog;
+  readonly compactor: Compactor;
+  readonly reserve: DiskReserve;
+  /** Saves the table where the next opening looks for it. */
+  readonly save: (source: TableSource) => Promise<boolean>;
+  readonly clock: Clock;
+  readonly intervalMilliseconds: number;
+  readonly report: StoreReport;
+}
+
+export class Upkeep {
+  readonly #parts: UpkeepParts;
+  #cancel: () => void = () => {};
+  #round: Promise<void> = Promise.resolve();
+  #isWaiting = false;
+  #stopped = false;
+
+  constructor(parts: UpkeepParts) {
+    this.#parts = parts;
+    parts.catalog.onLag = () => this.#hurry();
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    this.#isWaiting = !this.#stopped;
+    if (this.#isWaiting) this.#cancel = this.#parts.clock.after(this.#parts.intervalMilliseconds, () => this.#begin());
+  }
+
+  #begin(): void {
+    this.#isWaiting = false;
+    this.#round = this.#runRound().finally(() => this.#schedule());
+  }
+
+  /** Resolves when a round that begins after the call is over. */
+  async runNow(): Promise<void> {
+    while (!this.#isWaiting && !this.#stopped) await this.#round;
+    this.#hurry();
+    await this.#round;
+  }
+
+  #hurry(): void {
+    if (!this.#isWaiting) return;
+    this.#cancel();
+    this.#begin();
+  }
+
+  async #runRound(): Promise<void> {
+    const { catalog, compactor, reserve, save, report } = this.#parts;
+    const isStopped = () => this.#stopped;
+    const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
+    try {
+      await catalog.keepUp(isStopped);
+      // On a full disk the table is not saved: compaction, which frees space, must not wait for that.
+      if (catalog.shouldSave && !reserve.isFull && !this.#stopped) {
+        await catalog.saveMemory(save, isStopped).catch(failed);
+      }
+      let segment: number | undefined;
+      do {
+        segment = await compactor.compactOne();
+        if (segment !== undefined) report('info', 'compacted a log segment', { segment });
+        // As long as room is scarce, compaction goes on, since new blobs may be refused until there is more.
+      } while (segment !== undefined && (await compactor.isRoomScarce()));
+    } catch (error) {
+      failed(error);
+    }
+    // This also finds out whether a full disk has room again.
+    await reserve.refill(compactor.copiedBytes).catch(failed);
+  }
+
+  /** Resolves when the round under way is over; no other begins. */
+  async stop(): Promise<void> {
+    this.#stopped = true;
+    this.#isWaiting = false;
+    this.#cancel();
+    this.#parts.compactor.stop();
+    await this.#round;
+  }
+}

@@ -1,0 +1,97 @@
+// Reads a whole blob and checks it. Each block is checked against its checksum, as in any read, and all bytes against the hash,
+// which also finds bytes that were wrong before their checksums were computed. A damaged blob counts as missing from then on.
+
+import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { ByteRange } from '../../base/range.js';
+import { createHasher } from '../../lib/blake3/hasher.js';
+import { type BlobPlaces, isSameRow, openBlob } from './files/open-blob.js';
+import type { BlobRow } from './rows/blob-table.js';
+
+export type BlobCondition = 'whole' | 'damaged' | 'absent';
+
+/** Called after each piece, with its length. Reading goes on when it resolves, and ends when it fails. */
+export type OnRead = (bytes: number) => Promise<void> | void;
+
+/** Throws `storage` if the disk fails to read the blob, which may be whole all the same. */
+export async function verifyBlob(places: BlobPlaces, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
+  let suspect: BlobRow | undefined;
+  for (;;) {
+    const row = await places.find(hash);
+    const actual = await hashOf(places, hash, onRead).catch((error: unknown) => {
+      if (errorCode(error) !== 'corrupt') throw error;
+      return 'damaged' as const;
+    });
+    if (actual === 'damaged') return actual;
+    if (actual === undefined) return 'absent';
+    if (hashesEqual(actual, hash)) return 'whole';
+    // If the row has changed, the bytes may be those of another copy.
+    if (row === undefined || !isSameRow(await places.find(hash), row)) continue;
+    if (isSameRow(suspect, row)) {
+      const error = new CairnError('corrupt', `${formatHash(hash)} has the bytes of ${formatHash(actual)}`);
+      await places.damaged(hash, row, error);
+      return 'damaged';
+    }
+    suspect = row;
+  }
+}
+
+async function hashOf(places: BlobPlaces, hash: BlobHash, onRead: OnRead): Promise<BlobHash | undefined> {
+  const handle = await openBlob(places, hash);
+  if (handle === undefined) return undefined;
+  const hasher = createHasher();
+  let isRead = false;
+  try {
+    await readAll(handle, async (bytes) => {
+      hasher.update(bytes);
+      await onRead(bytes.length);
+    });
+    isRead = true;
+    return hasher.digest().hash;
+  } finally {
+    if (!isRead) hasher.discard();
+    await handle.close();
+  }
+}
+
+async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<void>): Promise<void> {
+  const { size } = handle.digest;
+  const scratch = size > limits.packedBlobBytesMax ? new Uint8Array(Math.min(size, limits.readBytesMax)) : undefined;
+  for (let start = 0; start < size; start += limits.readBytesMax) {
+    await take(await handle.read({ start, end: Math.min(start + limits.readBytesMax, size) }, scratch));
+  }
+}
+
+/**
+ * The blocks of a damaged blob that fail their checksums, as at most `damagedRangesCountMax` ranges. None if all blocks are as
+ * they were written, but the hash of the blob is wrong.
+ */
+export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size }: Digest): Promise<ByteRange[]> {
+  const found: { start: number; end: number }[] = [];
+  const handle = await unlessCorrupt(store.open(hash));
+  if (handle === 'corrupt') return [{ start: 0, end: size }];
+  try {
+    for (let start = 0; handle !== undefined && start < size; start += limits.blockBytes) {
+      const end = Math.min(start + limits.blockBytes, size);
+      if ((await unlessCorrupt(handle.read({ start, end }))) !== 'corrupt') continue;
+      const last = found.at(-1);
+      if (last?.end === start) last.end = end;
+      else if (found.length < limits.damagedRangesCountMax) found.push({ start, end });
+      else break;
+    }
+  } finally {
+    await handle?.close();
+  }
+  return found;
+}
+
+async function unlessCorrupt<T>(work: Promise<T>): Promise<T | 'corrupt'> {
+  try {
+    return await work;
+  } catch (error) {
+    if (errorCode(error) === 'corrupt') return 'corrupt';
+    throw error;
+  }
+}

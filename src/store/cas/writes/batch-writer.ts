@@ -1,0 +1,170 @@
+// One `writeMany` of the local store. Small new blobs go into the log record by record, without
+// a promise for each; all others are written as by `write`. A slice of the blobs is hashed,
+// looked up and queued in one turn of the event loop, so nothing happens between looking up a
+// blob and the start of its commit. If a blob fails, the others are written all the same.
+
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
+import type { Digest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { checkExpected } from '../../../base/expected-blob.js';
+import { limits } from '../../../base/limits.js';
+import type { TurnBudget } from '../../../base/node/turn-budget.js';
+import type { Quota } from '../../../base/quota.js';
+import { digestBlob } from '../../../lib/blake3/hasher.js';
+import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
+import type { AppendWitness, Log } from '../../../lib/log/log.js';
+import type { RecordPlace } from '../../../lib/log/record.js';
+import { packedBlobRecord } from '../rows/blob-records.js';
+import type { Catalog } from '../rows/catalog.js';
+import type { SyncFailure } from '../sync-failure.js';
+import type { CommitQueue } from './commit-queue.js';
+
+export interface BatchWriterParts {
+  readonly log: Log;
+  readonly catalog: Catalog;
+  readonly commits: CommitQueue;
+  readonly syncFailure: SyncFailure;
+  readonly reserve: DiskReserve;
+  readonly quota: Quota | undefined;
+  /** Limits how many blobs all writers together hash and queue in one turn of the event loop. */
+  readonly turns: TurnBudget;
+  readonly durability: Durability;
+  readonly signal: AbortSignal | undefined;
+  readonly part: true | undefined;
+  /** The bytes have already been checked against the digests. */
+  readonly areVerified: boolean;
+  /** Called in log order, when a small blob's record is durable. */
+  readonly appear: (digest: Digest, place: RecordPlace) => void;
+  /** Writes one blob that is large, or that another writer is committing at this moment. */
+  readonly writeOne: (blob: NamedBlob) => Promise<WriteResult>;
+}
+
+export class BatchWriter implements AppendWitness {
+  readonly #parts: BatchWriterParts;
+  readonly #blobs: readonly NamedBlob[];
+  /** While a blob is under way, this has the answer that it gets if all goes well. */
+  readonly #answers: (WriteResult | CairnError)[];
+  readonly #others: Promise<void>[] = [];
+  #underWay = 0;
+  #onIdle: (() => void) | undefined;
+  /** The first error that is not a `CairnError`. It means a bug, so the whole call fails with it. */
+  #defect: unknown;
+
+  constructor(parts: BatchWriterParts, blobs: readonly NamedBlob[]) {
+    this.#parts = parts;
+    this.#blobs = blobs;
+    this.#answers = new Array(blobs.length);
+  }
+
+  /** Called once. Resolves when every blob has its answer. */
+  async run(): Promise<(WriteResult | CairnError)[]> {
+    for (let next = 0; next < this.#blobs.length; ) {
+      const { end, cost } = this.#slice(next);
+      await this.#parts.turns.take(cost);
+      await this.#parts.log.waitForRoom();
+      for (; next < end; next++) this.#begin(next, this.#blobs[next]!);
+    }
+    await Promise.all(this.#others);
+    if (this.#underWay > 0) {
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve;
+      });
+    }
+    if (this.#defect !== undefined) throw this.#defect;
+    return this.#answers;
+  }
+
+  /** Where the slice that starts here ends, and what it costs of a turn. */
+  #slice(start: number): { readonly end: number; readonly cost: number } {
+    const { writeSliceCountMax, writeSliceBytesMax } = limits;
+    const endMax = Math.min(this.#blobs.length, start + writeSliceCountMax);
+    let end = start;
+    let bytes = 0;
+    for (; end < endMax && bytes < writeSliceBytesMax; end++) bytes += this.#blobs[end]!.bytes.length;
+    return { end, cost: Math.max(end - start, Math.ceil((bytes / writeSliceBytesMax) * writeSliceCountMax)) };
+  }
+
+  #begin(index: number, blob: NamedBlob): void {
+    const { syncFailure, signal, areVerified } = this.#parts;
+    try {
+      refuseWhenCanceled(signal);
+      syncFailure.refuseWrites();
+      if (blob.bytes.length > limits.packedBlobBytesMax) {
+        this.#writeOther(index, blob);
+        return;
+      }
+      const digest = areVerified ? blob.digest : digestBlob(blob.bytes);
+      checkExpected(blob.digest, digest);
+      this.#beginSmall(index, blob, digest);
+    } catch (error) {
+      this.#refuse(index, error);
+    }
+  }
+
+  #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
+    const { log, catalog, commits, reserve, quota, part } = this.#parts;
+    quota?.want(digest.hash);
+    const existed = digest.size === 0 || (part ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
+    // A part that replaces a damaged blob may have to stay a standalone blob, which a single write decides.
+    if (!existed && ((part && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
+      this.#writeOther(index, blob);
+      return;
+    }
+    this.#answers[index] = { digest, existed, durability: this.#parts.durability };
+    if (existed) return;
+    this.#underWay++;
+    try {
+      reserve.refuseWhenFull();
+      quota?.take(digest.size);
+    } catch (error) {
+      this.#refuse(index, error);
+      this.#end(digest);
+      return;
+    }
+    try {
+      log.enqueue(packedBlobRecord(digest.hash, blob.bytes, part), this, index);
+    } catch (error) {
+      this.failed(index, error);
+    }
+  }
+
+  durable(index: number, place: RecordPlace): void {
+    const digest = this.#digestOf(index);
+    this.#parts.appear(digest, place);
+    this.#parts.quota?.settle(digest.size);
+    this.#end(digest);
+  }
+
+  failed(index: number, error: unknown): void {
+    const digest = this.#digestOf(index);
+    this.#refuse(index, error);
+    this.#parts.quota?.settle(digest.size);
+    this.#end(digest);
+  }
+
+  #end({ hash }: Digest): void {
+    this.#parts.commits.end(hash);
+    if (--this.#underWay === 0) this.#onIdle?.();
+  }
+
+  #writeOther(index: number, blob: NamedBlob): void {
+    this.#others.push(
+      this.#parts.writeOne(blob).then(
+        (result) => {
+          this.#answers[index] = result;
+        },
+        (error: unknown) => this.#refuse(index, error),
+      ),
+    );
+  }
+
+  #digestOf(index: number): Digest {
+    return (this.#answers[index] as WriteResult).digest;
+  }
+
+  #refuse(index: number, error: unknown): void {
+    if (!(error instanceof CairnError)) this.#defect ??= error;
+    this.#answers[index] = error instanceof CairnError ? error : new CairnError('internal', 'the write broke off');
+  }
+}

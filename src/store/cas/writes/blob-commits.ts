@@ -1,0 +1,135 @@
+// Commits blobs that were spooled: a small one with one record of the log, a large one with a file and a record that refers to it. The
+// blob is visible when that record is durable. The damaged copy of a blob is removed only when a new one is durable. So if it was wrongly
+// taken for damaged, that costs an upload, never a blob.
+
+import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
+import { errorCode } from '../../../base/errors.js';
+import { checkExpected } from '../../../base/expected-blob.js';
+import type { Quota } from '../../../base/quota.js';
+import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
+import type { RecordPlace } from '../../../lib/log/record.js';
+import type { LargeFileName } from '../files/large-files.js';
+import { closeForAll, dropFile, fileOf, type OldFilesParts } from '../files/old-files.js';
+import { largeBlobRecord, packedBlobRecord } from '../rows/blob-records.js';
+import type { BlobRow } from '../rows/blob-table.js';
+import type { Catalog } from '../rows/catalog.js';
+import type { NewerRecords } from '../store-file.js';
+import type { SyncFailure } from '../sync-failure.js';
+import { CommitQueue } from './commit-queue.js';
+import { dropSpooled, type Spooled } from './spool.js';
+
+export interface BlobCommitsParts extends OldFilesParts {
+  readonly catalog: Catalog;
+  readonly syncFailure: SyncFailure;
+  readonly reserve: DiskReserve;
+  readonly quota: Quota | undefined;
+  /** Resolves when older versions refuse to open the directory, since they would lose such records. */
+  readonly allow: (records: NewerRecords) => Promise<void>;
+}
+
+export class BlobCommits {
+  readonly #parts: BlobCommitsParts;
+  readonly queue = new CommitQueue();
+
+  constructor(parts: BlobCommitsParts) {
+    this.#parts = parts;
+  }
+
+  /** What was spooled belongs to this from the call on. */
+  async commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+    const { digest } = spooled;
+    const { catalog, files } = this.#parts;
+    try {
+      checkExpected(expect, digest);
+      if (digest.size === 0) return this.result(emptyDigest, true);
+      if (part) await this.#parts.allow('parts');
+      await this.#parts.log.waitForRoom();
+      const existed = await this.queue.run(
+        digest.hash,
+        () => (part ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
+        () => this.#commitNew(spooled, part && this.#staysPart(digest.hash)),
+      );
+      if (existed) await dropSpooled(files.temporary, spooled);
+      return this.result(digest, existed);
+    } catch (error) {
+      await dropSpooled(files.temporary, spooled);
+      throw error;
+    }
+  }
+
+  #hasKept(hash: BlobHash): boolean {
+    this.#parts.quota?.want(hash);
+    return this.#parts.catalog.hasKept(hash);
+  }
+
+  result(digest: Digest, existed: boolean): WriteResult {
+    return { digest, existed, durability: this.#parts.durability };
+  }
+
+  /** A part that replaces a damaged standalone blob repairs that blob, so GC must not delete it later. */
+  #staysPart(hash: BlobHash): true | undefined {
+    const replaced = this.#parts.catalog.find(hash);
+    return replaced === undefined || replaced.part === true || undefined;
+  }
+
+  async #commitNew(spooled: Spooled, part: true | undefined): Promise<void> {
+    const { syncFailure, reserve, quota } = this.#parts;
+    const { size } = spooled.digest;
+    syncFailure.refuseWrites();
+    reserve.refuseWhenFull();
+    quota?.take(size);
+    try {
+      await (spooled.kind === 'packed' ? this.#commitPacked(spooled, part) : this.#commitLarge(spooled, part));
+    } finally {
+      quota?.settle(size);
+    }
+  }
+
+  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, part: true | undefined): Promise<void> {
+    const record = packedBlobRecord(digest.hash, bytes, part);
+    return this.#parts.log.append(record, (place) => this.appear(digest, place, { large: false, part }));
+  }
+
+  /** Runs in log order, when the blob's record is durable. */
+  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'part'>): void {
+    if (!kind.part) this.#parts.quota?.want(digest.hash);
+    this.#parts.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
+    if (!kind.part) this.queue.announce(digest);
+  }
+
+  async #commitLarge({ digest, file, checksums }: Spooled & { kind: 'large' }, part: true | undefined): Promise<void> {
+    const { log, files, durability, lagging, syncFailure } = this.#parts;
+    const lazily = durability === 'memory';
+    if (!lazily) await syncFailure.guard(() => file.sync());
+    const replaced = await this.#replacedFile(digest.hash);
+    const name = await files.adopt(file, digest.hash);
+    try {
+      if (!lazily) await syncFailure.guard(() => files.syncDirectory(digest.hash));
+      syncFailure.refuseWrites();
+      if (lazily) lagging.addUnsynced(name);
+      const record = largeBlobRecord(digest, { file: name.file, unsynced: lazily, part }, checksums);
+      await log.append(record, (place) => this.appear(digest, place, { large: true, part }));
+    } catch (error) {
+      lagging.forgetUnsynced(name);
+      // After a failed sync nobody knows whether the record is in the log, so
+      // the file must stay. If there is no record, the next opening sweeps it.
+      if (errorCode(error) === 'storage') files.leaveBehind();
+      else await files.condemn(name);
+      throw error;
+    }
+    if (replaced === undefined) return;
+    await closeForAll(this.#parts, digest.hash);
+    // If this fails, a later opening sweeps the old file.
+    await dropFile(this.#parts, replaced.name).catch(() => {});
+  }
+
+  /**
+   * The file of the copy that a commit replaces, if that is a large one. Such a copy is
+   * damaged, or was stored only as a part. `name` is undefined if it cannot be found out.
+   */
+  async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
+    const row = this.#parts.catalog.find(hash);
+    return row?.large ? { name: await fileOf(this.#parts, hash, row).catch(() => undefined) } : undefined;
+  }
+}

@@ -1,0 +1,75 @@
+// One write up to its commit, in any thread. If the write has announced its blob, it is
+// answered as soon as another writer has stored that blob, even while its own sender stalls.
+
+import { Interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import type { BlobHash, Digest } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
+import { limits } from '../../../base/limits.js';
+import { digestBlob } from '../../../lib/blake3/hasher.js';
+import type { TemporaryFiles } from '../files/temporary-files.js';
+import { Spool, type Spooled } from './spool.js';
+
+export interface Committer {
+  readonly durability: Durability;
+  /** Commits what was spooled, which belongs to the committer from the call on. */
+  commit(spooled: Spooled, options: WriteOptions): Promise<WriteResult>;
+  /** Calls back when the blob is stored, or at once if it already is, and perhaps again. The returned function ends that. */
+  whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
+  /** The answer to a write whose blob another has stored. */
+  existed(digest: Digest): WriteResult;
+}
+
+/** Why a write that is still receiving bytes was cut short: somebody else has stored the blob. */
+class StoredByAnother {
+  constructor(readonly digest: Digest) {}
+}
+
+export async function writeSource(
+  committer: Committer,
+  temporary: TemporaryFiles,
+  source: BlobSource,
+  options: WriteOptions,
+): Promise<WriteResult> {
+  const { expect, signal } = options;
+  refuseWhenCanceled(signal);
+  if (source instanceof Uint8Array && source.length <= limits.packedBlobBytesMax) {
+    return committer.commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
+  }
+  const spool = new Spool(temporary, expect ?? options, committer.durability);
+  try {
+    if (source instanceof Uint8Array) await spool.take(source);
+    else await receive(committer, source, spool, expect, signal);
+    return await committer.commit(await spool.finish(), options);
+  } catch (error) {
+    await spool.discard();
+    if (!(error instanceof StoredByAnother)) throw error;
+    checkExpected(expect, error.digest);
+    return committer.existed(error.digest);
+  }
+}
+
+/** Takes in all of a source, unless it is canceled or the blob it announced is stored by somebody else first. */
+async function receive(
+  committer: Committer,
+  source: AsyncIterable<Uint8Array>,
+  spool: Spool,
+  expect: ExpectedBlob | undefined,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const pieces = new Interruptible(source);
+  const stopWaiting =
+    expect && committer.whenStored(expect.hash, (stored) => pieces.interrupt(new StoredByAnother(stored)));
+  const cancel = () => pieces.interrupt(new CairnError('canceled', 'the write was canceled'));
+  signal?.addEventListener('abort', cancel, { once: true });
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) await spool.take(piece);
+  } catch (error) {
+    pieces.abandon();
+    throw error;
+  } finally {
+    stopWaiting?.();
+    signal?.removeEventListener('abort', cancel);
+  }
+}

@@ -1,0 +1,246 @@
+// Deletions that somebody has ordered. They run one batch at a time: those that arrive meanwhile wait, and are looked up together. What
+// stands against one of them is nothing to the others.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import type { DeletionEpoch } from './deletion-epoch.js';
+import type { RootTurns } from './gc-barrier.js';
+import type { NeededBlobs } from './reachability.js';
+import type { Root } from './root.js';
+import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
+
+interface Deletion {
+  readonly hashes: readonly BlobHash[];
+  readonly force: boolean;
+  /** Leaves blobs alone that are kept for their own sake. */
+  readonly partsOnly?: true | undefined;
+  /** Only checks whether the deletion would be refused, and deletes nothing. */
+  readonly isQuestion: boolean;
+  /** How often it was tried before, and what that has deleted, by `hashKey`. */
+  readonly earlier?: { readonly triesCount: number; readonly gone: ReadonlySet<string> } | undefined;
+  resolve(existed: boolean[]): void;
+  reject(error: unknown): void;
+}
+
+export interface OrderedDeletionsParts {
+  readonly store: Pick<BlobStore, 'stat' | 'open' | 'delete'>;
+  readonly needed: Pick<NeededBlobs, 'find'>;
+  readonly clock: Pick<Clock, 'after'>;
+  readonly turns: RootTurns;
+  readonly epoch: DeletionEpoch;
+  /** Undefined as long as this server alone has the blobs. */
+  readonly shared: () => SharedBlobs | undefined;
+}
+
+export class OrderedDeletions {
+  readonly #parts: OrderedDeletionsParts;
+  #waiting: Deletion[] = [];
+  /** Work of others. None of it ever rejects. */
+  readonly #jobs: (() => Promise<void>)[] = [];
+  #isDeleting = false;
+  #stopFollowing = () => {};
+  #isClosed = false;
+
+  constructor(parts: OrderedDeletionsParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether somebody waits for a turn. */
+  get isAwaited(): boolean {
+    return this.#waiting.length + this.#jobs.length > 0;
+  }
+
+  /** Runs other work that looks up what is needed, which one at a time may do. */
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#jobs.push(() => work().then(resolve, reject));
+      if (!this.#isDeleting) void this.#deleteAll();
+    });
+  }
+
+  /** Answers for each blob whether it was there. `failed_precondition` when something needs one of them. */
+  order(deletion: Omit<Deletion, 'earlier' | 'resolve' | 'reject'>): Promise<boolean[]> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ resolve, reject, ...deletion });
+      if (!this.#isDeleting) void this.#deleteAll();
+    });
+  }
+
+  /** Never rejects. */
+  async #deleteAll(): Promise<void> {
+    this.#isDeleting = true;
+    while (this.#waiting.length + this.#jobs.length > 0) {
+      if (this.#waiting.length > 0) await this.#deleteSome(this.#take());
+      await this.#jobs.shift()?.();
+    }
+    this.#isDeleting = false;
+  }
+
+  async #deleteSome(deletions: readonly Deletion[]): Promise<void> {
+    const shared = this.#parts.shared();
+    // Servers that are away would be asked first, which takes long.
+    const possible = withoutRefused(deletions, shared?.refusals?.(hashesOf(deletions)));
+    const allowed = await this.#refuseNeeded(possible);
+    const wanted = allowed.filter(({ isQuestion, hashes }) => !isQuestion && hashes.length > 0);
+    for (const { resolve } of allowed.filter((deletion) => !wanted.includes(deletion))) resolve([]);
+    const agreed = !shared?.takesOrders ? [] : wanted.filter(({ force, partsOnly }) => !force && !partsOnly);
+    const others = wanted.filter((deletion) => !agreed.includes(deletion));
+    if (shared !== undefined && agreed.length > 0) await this.#deleteAgreed(shared, agreed);
+    if (others.length === 0) return;
+    await this.#parts.turns.deleting(async () => {
+      const left = await this.#refuseNeeded(others);
+      // Other servers may have got the blobs meanwhile, and then have to agree.
+      if (shared === undefined && this.#parts.shared() !== undefined) this.#waiting.unshift(...left);
+      else await this.#deleteNow(left);
+    });
+  }
+
+  /** Never rejects. */
+  async #deleteAgreed(shared: SharedBlobs, deletions: readonly Deletion[]): Promise<void> {
+    let left = deletions;
+    try {
+      const condemned = await shared.condemn(hashesOf(deletions), 'ordered');
+      left = withoutRefused(deletions, condemned.refused);
+      const { deleted, spared } = await deleteCondemned(this.#parts.epoch, condemned, async () => {
+        left = await this.#refuseNeeded(left);
+        return hashesOf(left);
+      });
+      const [gone, there] = [deleted, spared].map((some) => new Set(some.map(hashKey))) as [Set<string>, Set<string>];
+      for (const deletion of left) this.#settle(deletion, gone, there);
+    } catch (error) {
+      for (const { reject } of left) reject(error);
+    }
+  }
+
+  /** `there` are those that were to go and have not, by `hashKey`. Then all are tried again. */
+  #settle(deletion: Deletion, gone: ReadonlySet<string>, there: ReadonlySet<string>): void {
+    const { hashes, earlier, resolve, reject } = deletion;
+    const left = hashes.find((hash) => there.has(hashKey(hash)));
+    const goneByNow = new Set([...gone, ...(earlier?.gone ?? [])]);
+    const triesCount = 1 + (earlier?.triesCount ?? 0);
+    if (left === undefined) resolve(hashes.map((hash) => goneByNow.has(hashKey(hash))));
+    else if (triesCount < limits.deletionTriesCountMax) {
+      this.#waiting.push({ ...deletion, earlier: { triesCount, gone: goneByNow } });
+    } else reject(new CairnError('conflict', `${formatHash(left)} was stored again, or too few servers answered`));
+  }
+
+  #take(): Deletion[] {
+    let blobs = 0;
+    const end = this.#waiting.findIndex(({ hashes }, at) => {
+      blobs += hashes.length;
+      return at > 0 && blobs > limits.batchItemsCountMax;
+    });
+    return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
+  }
+
+  async #deleteNow(deletions: readonly Deletion[]): Promise<void> {
+    await Promise.all(
+      deletions.map(({ hashes, partsOnly, resolve, reject }) =>
+        this.#parts.store.delete(hashes, { partsOnly }).then(resolve, reject),
+      ),
+    );
+  }
+
+  /** Rejects the deletions that are not allowed, and returns the others. */
+  async #refuseNeeded(deletions: readonly Deletion[]): Promise<Deletion[]> {
+    const asking = deletions.filter(({ force }) => !force);
+    if (asking.length === 0) return [...deletions];
+    const refused = new Set<Deletion>();
+    const refuse = (deletion: Deletion, error: unknown) => {
+      refused.add(deletion);
+      deletion.reject(error);
+    };
+    try {
+      const needed = await this.#parts.needed.find(await this.#presentIn(asking, refuse));
+      this.followSoon();
+      for (const deletion of asking) {
+        const blobs = deletion.hashes.filter((hash) => needed.has(hashKey(hash)));
+        if (blobs.length > 0) refuse(deletion, await refusal(blobs, needed.get(hashKey(blobs[0]!))!));
+      }
+    } catch (error) {
+      for (const deletion of asking) refuse(deletion, error);
+    }
+    return deletions.filter((deletion) => !refused.has(deletion));
+  }
+
+  /** Refuses the deletions of blobs that cannot be found out about, which is nothing to the others. */
+  async #presentIn(
+    deletions: readonly Deletion[],
+    refuse: (deletion: Deletion, error: unknown) => void,
+  ): Promise<BlobHash[]> {
+    try {
+      return await this.#present(hashesOf(deletions));
+    } catch (error) {
+      if (deletions.length === 1) throw error;
+    }
+    const found = deletions.map((deletion) =>
+      this.#present(deletion.hashes).catch((error: unknown) => {
+        refuse(deletion, error);
+        return [];
+      }),
+    );
+    return (await Promise.all(found)).flat();
+  }
+
+  /**
+   * Looks up again before the metadata drops its history of changes: as long as that reaches
+   * back to the last look-up, `NeededBlobs` reads only the changes instead of all roots.
+   */
+  followSoon(): void {
+    this.#stopFollowing();
+    if (this.#isClosed) return;
+    this.#stopFollowing = this.#parts.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+      this.order({ hashes: [], force: false, isQuestion: false }).catch(() => {});
+    });
+  }
+
+  /** The blobs that can be deleted: neither the absent ones, nor the empty one, which is always there. */
+  async #present(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+    const stats = await this.#parts.store.stat(hashes);
+    const isThere = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
+    return hashes.filter((hash, i) => isThere[i] && !hashesEqual(hash, emptyDigest.hash));
+  }
+
+  /** Whether a blob that counts as missing is damaged: some of it may still be readable, and can be deleted. */
+  async #isDamaged(hash: BlobHash): Promise<boolean> {
+    try {
+      const handle = await this.#parts.store.open(hash);
+      await handle?.close();
+      return handle !== undefined;
+    } catch {
+      return true;
+    }
+  }
+
+  /** Ends what `followSoon` has begun. */
+  close(): void {
+    this.#isClosed = true;
+    this.#stopFollowing();
+  }
+}
+
+function hashesOf(deletions: readonly Deletion[]): BlobHash[] {
+  return deletions.flatMap(({ hashes }) => hashes);
+}
+
+/** Rejects the deletions of blobs that cannot be deleted at present, and returns the others. */
+function withoutRefused(
+  deletions: readonly Deletion[],
+  refused: ReadonlyMap<string, CairnError> = new Map(),
+): readonly Deletion[] {
+  return deletions.filter(({ hashes, reject }) => {
+    const blob = hashes.find((hash) => refused.has(hashKey(hash)));
+    if (blob !== undefined) reject(refused.get(hashKey(blob)));
+    return blob === undefined;
+  });
+}
+
+async function refusal(blobs: readonly BlobHash[], root: Root): Promise<CairnError> {
+  const [first] = blobs as [BlobHash];
+  const others = blobs.length === 1 ? '' : `, and ${blobs.length - 1} more of these blobs are needed`;
+  const message = `${formatHash(first)} is needed by ${await root.describe(first)}${others}: only force deletes it`;
+  return new CairnError('failed_precondition', message);
+}

@@ -1,0 +1,110 @@
+// Many hashes in little memory: some 30 bytes each where a `Set` takes a hundred, and some 40 with a number. Only the first half of
+// each hash is kept, in an open table that is at most three quarters full. Hashes cannot be removed.
+
+import type { BlobHash } from '../../base/digest.js';
+
+const hashWords = 4;
+const slotsCountMin = 64;
+
+/** Slots of `slotWords` words: those of a hash, and what is kept with it. */
+class HashTable {
+  /** A slot whose hash is zeros is free: no real hash begins with 16 zero bytes. The number of slots is a power of two. */
+  words: Uint32Array;
+  size = 0;
+  readonly #slotWords: number;
+  #slotsCount = slotsCountMin;
+
+  constructor(slotWords: number) {
+    this.#slotWords = slotWords;
+    this.words = new Uint32Array(slotsCountMin * slotWords);
+  }
+
+  /** Where the hash's slot begins; undefined if it has none. */
+  find(hash: BlobHash): number | undefined {
+    const at = this.#place(hashWord(hash, 0), hashWord(hash, 4), hashWord(hash, 8), hashWord(hash, 12));
+    return this.#isTaken(at) ? at : undefined;
+  }
+
+  /** Gives the hash a slot unless it has one, and returns where that begins, until the next call. */
+  take(hash: BlobHash): number {
+    const [a, b, c, d] = [hashWord(hash, 0), hashWord(hash, 4), hashWord(hash, 8), hashWord(hash, 12)];
+    const at = this.#place(a, b, c, d);
+    if (this.#isTaken(at)) return at;
+    if (this.size + 1 > this.#slotsCount * 0.75) {
+      this.#grow();
+      return this.take(hash);
+    }
+    const words = this.words;
+    words[at] = a;
+    words[at + 1] = b;
+    words[at + 2] = c;
+    words[at + 3] = d;
+    this.size += 1;
+    return at;
+  }
+
+  /** Where the hash is, or the free slot where it belongs. */
+  #place(a: number, b: number, c: number, d: number): number {
+    const words = this.words;
+    const slotWords = this.#slotWords;
+    const last = this.#slotsCount - 1;
+    let slot = a & last;
+    for (let at = slot * slotWords; this.#isTaken(at); at = slot * slotWords) {
+      if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) break;
+      slot = (slot + 1) & last;
+    }
+    return slot * slotWords;
+  }
+
+  #isTaken(at: number): boolean {
+    const words = this.words;
+    return (words[at]! | words[at + 1]! | words[at + 2]! | words[at + 3]!) !== 0;
+  }
+
+  #grow(): void {
+    const old = this.words;
+    this.#slotsCount *= 2;
+    this.words = new Uint32Array(2 * old.length);
+    for (let from = 0; from < old.length; from += this.#slotWords) {
+      const [a, b, c, d] = [old[from]!, old[from + 1]!, old[from + 2]!, old[from + 3]!];
+      if ((a | b | c | d) === 0) continue;
+      const at = this.#place(a, b, c, d);
+      for (let i = 0; i < this.#slotWords; i++) this.words[at + i] = old[from + i]!;
+    }
+  }
+}
+
+export class HashSet {
+  readonly #table = new HashTable(hashWords);
+
+  get size(): number {
+    return this.#table.size;
+  }
+
+  has(hash: BlobHash): boolean {
+    return this.#table.find(hash) !== undefined;
+  }
+
+  add(hash: BlobHash): void {
+    this.#table.take(hash);
+  }
+}
+
+/** A number below 2³² for each hash. */
+export class HashNumbers {
+  readonly #table = new HashTable(hashWords + 1);
+
+  get(hash: BlobHash): number | undefined {
+    const at = this.#table.find(hash);
+    return at === undefined ? undefined : this.#table.words[at + hashWords];
+  }
+
+  set(hash: BlobHash, value: number): void {
+    const at = this.#table.take(hash);
+    this.#table.words[at + hashWords] = value;
+  }
+}
+
+export function hashWord(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+}

@@ -1,0 +1,61 @@
+// A `BlobStore` that keeps what its callers were told: it notes a promise for each blob that is asked about or read, and a hold for
+// each part that is asked about or stored by somebody who has begun one. Stored blobs get their promises from the store itself,
+// which alone knows when they appear.
+
+import type {
+  BlobHandle,
+  BlobStat,
+  BlobStore,
+  NamedBlob,
+  StatOptions,
+  WriteManyOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import type { CairnError } from '../../base/errors.js';
+import { ForwardingStore } from '../../base/forwarding-store.js';
+import { holdParts, type SharedHolds } from './holds.js';
+import type { Promises } from './leases.js';
+
+export interface PromisingStoreParts {
+  readonly store: BlobStore;
+  /** Undefined where blobs stay until they are deleted. */
+  readonly promises: Promises | undefined;
+  readonly holds: SharedHolds;
+}
+
+export class PromisingStore extends ForwardingStore {
+  readonly #promises: Promises | undefined;
+  readonly #holds: SharedHolds;
+
+  constructor({ store, promises, holds }: PromisingStoreParts) {
+    super(store);
+    this.#promises = promises;
+    this.#holds = holds;
+  }
+
+  override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+    // Others only look, and do not rely on the answer.
+    if (options?.kept || options?.held) this.#promises?.give(hashes);
+    if (options?.held) holdParts(this.#holds, hashes);
+    return super.stat(hashes, options);
+  }
+
+  override open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.#promises?.give([hash]);
+    return super.open(hash);
+  }
+
+  override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
+    this.#promises?.give([hash]);
+    return super.readNow(hash, target);
+  }
+
+  override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    if (options?.part) {
+      const hashes = blobs.map(({ digest }) => digest.hash);
+      holdParts(this.#holds, hashes);
+    }
+    return super.writeMany(blobs, options);
+  }
+}

@@ -1,0 +1,47 @@
+// Parts that a write has stored, and that no row names yet. They are kept from being collected until the write ends.
+
+import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
+import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import type { Retention } from './retaining-store.js';
+
+export interface NewPartsParts {
+  readonly store: BlobStore;
+  readonly retention: Retention;
+}
+
+export class NewParts {
+  readonly #parts: NewPartsParts;
+  readonly #stored: BlobHash[] = [];
+  readonly #deletedCount: number;
+  /** To be called when a row names the parts, or none will. */
+  readonly release: () => void;
+
+  constructor(parts: NewPartsParts) {
+    this.#parts = parts;
+    this.#deletedCount = parts.retention.deletedCount;
+    this.release = parts.retention.hold({
+      mark: async (marks) => {
+        for (const hash of this.#stored) marks.add(hash);
+        return true;
+      },
+    });
+  }
+
+  async write(source: BlobSource, options: Pick<WriteOptions, 'expect' | 'signal'>): Promise<Digest> {
+    // From before it is stored, so that there is no moment in which nothing needs it.
+    if (options.expect !== undefined) this.#stored.push(options.expect.hash);
+    const { digest } = await this.#parts.store.write(source, { ...options, part: true });
+    if (options.expect === undefined) this.#stored.push(digest.hash);
+    return digest;
+  }
+
+  /** Fails with `conflict` when something has been deleted since it was stored. */
+  async refuseDeleted(): Promise<void> {
+    const { store, retention } = this.#parts;
+    if (retention.deletedCount === this.#deletedCount) return;
+    const missing = (await store.stat(this.#stored, { held: true })).indexOf(undefined);
+    if (missing < 0) return;
+    throw new CairnError('conflict', `${formatHash(this.#stored[missing]!)} was deleted meanwhile: write it again`);
+  }
+}

@@ -1,0 +1,277 @@
+// Finds which blobs are needed, and by what. The first question reads all roots and marks in memory, group by group, the blobs
+// they reach; later questions read only what changed in the metadata. Marks are never removed singly. So when a group has lost a
+// root, its marks may be stale: it is read again before they are believed, which also drops them. The answer is exact for one
+// revision of the metadata. No question may be asked while another is under way.
+
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, emptyDigest, hashKey } from '../../base/digest.js';
+import { CairnError, errorCode } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { changesBetween } from '../../meta/changes-between.js';
+import { currentRevision } from '../../meta/current-revision.js';
+import { keyText } from '../../meta/keys.js';
+import type { KeyValue, KvStore, WatchBatch } from '../../meta/kv.js';
+import { HashGroups } from './hash-groups.js';
+import type { Root, RootKind } from './root.js';
+import { rootRows } from './root-rows.js';
+
+/** Roots whose keys share a prefix. */
+interface Group {
+  readonly kind: RootKind;
+  readonly prefix: string;
+  /** Another one each time the group is read. */
+  readonly number: number;
+  /** A root is gone or has changed since the group was read: some marks may be stale. */
+  hasLost: boolean;
+  /** A root below which a node could not be read, so that it may need any blob. */
+  unreadable: Root | undefined;
+}
+
+/** All marks there are. */
+class MarkedGroups {
+  readonly #byPrefix = new Map<string, Group>();
+  readonly #byNumber = new Map<number, Group>();
+  readonly #isInUse = (number: number) => this.#byNumber.has(number);
+  readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
+  /** Kept apart from the blobs: the bytes of a node may also be stored as the content of a file. */
+  readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
+  readonly unreadable = new Set<Group>();
+  #lastNumber = 0;
+
+  /** Not found by its prefix until it is kept. */
+  begin(kind: RootKind, prefix: string): Group {
+    const group: Group = { kind, prefix, number: ++this.#lastNumber, hasLost: false, unreadable: undefined };
+    this.#byNumber.set(group.number, group);
+    return group;
+  }
+
+  /** Puts the group in the place of the one with its prefix. */
+  keep(group: Group): void {
+    const old = this.find(group.prefix);
+    if (old !== undefined) this.drop(old);
+    this.#byPrefix.set(group.prefix, group);
+  }
+
+  drop(group: Group): void {
+    this.#byNumber.delete(group.number);
+    this.unreadable.delete(group);
+    if (this.find(group.prefix) === group) this.#byPrefix.delete(group.prefix);
+  }
+
+  find(prefix: string): Group | undefined {
+    return this.#byPrefix.get(prefix);
+  }
+
+  /** Those that mark the blob. */
+  groupsOf(blob: BlobHash): Group[] {
+    return this.#blobs.groupsOf(blob).map((number) => this.#byNumber.get(number)!);
+  }
+
+  /** Marks what a root needs, and calls `onMark` with each blob. */
+  async mark(group: Group, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
+    const add = (blob: BlobHash) => {
+      this.#blobs.add(blob, group.number);
+      onMark(blob);
+    };
+    const enter = (node: BlobHash) => {
+      add(node);
+      return this.#nodes.add(node, group.number);
+    };
+    if (await root.mark({ enter, add })) return;
+    group.unreadable ??= root;
+    this.unreadable.add(group);
+  }
+}
+
+export interface NeededBlobsParts {
+  readonly kv: KvStore;
+  readonly clock: Clock;
+  /** Every kind of root there is. */
+  readonly kinds: readonly RootKind[];
+}
+
+/** Awaited now and then while many roots are read. */
+export type Rest = () => Promise<void>;
+
+/** The blobs that a question is about, by `hashKey`. */
+class Search {
+  /** Those that are needed, each with a root that needs it. */
+  readonly needed = new Map<string, Root>();
+  readonly #wanted: ReadonlySet<string>;
+
+  constructor(blobs: readonly BlobHash[]) {
+    this.#wanted = new Set(blobs.map(hashKey));
+  }
+
+  note(blob: BlobHash, root: Root): void {
+    const key = hashKey(blob);
+    if (this.#wanted.has(key) && !this.needed.has(key)) this.needed.set(key, root);
+  }
+}
+
+export class NeededBlobs {
+  readonly #kv: KvStore;
+  readonly #clock: Clock;
+  readonly #kinds: readonly RootKind[];
+  #marked = new MarkedGroups();
+  /** The revision that the marks belong to; undefined while they are incomplete. */
+  #revision: number | undefined;
+  #isForgotten = false;
+
+  constructor({ kv, clock, kinds }: NeededBlobsParts) {
+    this.#kv = kv;
+    this.#clock = clock;
+    this.#kinds = kinds;
+  }
+
+  /** Returns those of the blobs that are needed, by `hashKey`, each with a root that needs it. */
+  async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, Root>> {
+    const revision = await this.#bringUpToDate();
+    const search = new Search(blobs);
+    for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { search });
+    for (const blob of blobs) {
+      for (const group of this.#marked.groupsOf(blob)) {
+        if (!search.needed.has(hashKey(blob))) await this.#readAgain(group, revision, { search });
+      }
+    }
+    return search.needed;
+  }
+
+  /** Returns those of the blobs that no root needs. `failed_precondition` while a root cannot be read: it may need any blob. */
+  async findUnneeded(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
+    const revision = await this.#bringUpToDate(rest);
+    for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { rest });
+    const unneeded: BlobHash[] = [];
+    for (const blob of blobs) {
+      let groups = this.#marked.groupsOf(blob);
+      while (groups.length > 0 && groups.every(({ hasLost }) => hasLost)) {
+        await this.#readAgain(groups[0]!, revision, { rest });
+        groups = this.#marked.groupsOf(blob);
+      }
+      if (groups.length === 0) unneeded.push(blob);
+    }
+    for (const { unreadable } of this.#marked.unreadable) throw await unknownNeeds(unreadable!);
+    return unneeded;
+  }
+
+  /** To be called, at any time, when the metadata may have been replaced. Its revisions then mean nothing, and all roots are read again. */
+  forget(): void {
+    this.#isForgotten = true;
+  }
+
+  /** Everything that needs blobs now. */
+  async *roots(): AsyncGenerator<Root> {
+    const revision = await currentRevision(this.#kv);
+    for (const kind of this.#kinds)
+      for await (const items of rootRows(this.#kv, kind.prefix, { revision }))
+        yield* items.map((item) => kind.root(item));
+  }
+
+  async #bringUpToDate(rest?: Rest): Promise<number> {
+    const revision = await currentRevision(this.#kv);
+    const last = this.#isForgotten || (this.#revision ?? 0) > revision ? undefined : this.#revision;
+    this.#isForgotten = false;
+    if (last === revision) return revision;
+    // If anything below fails, the marks are incomplete and must not be used.
+    this.#revision = undefined;
+    let reached = last === undefined ? undefined : await this.#follow(last, revision);
+    while (reached === undefined) reached = await this.#readAll(rest);
+    this.#revision = reached;
+    return reached;
+  }
+
+  /** Returns how far it came: to `revision`, or beyond; undefined when the history of the metadata does not go back to `last`. */
+  async #follow(last: number, revision: number): Promise<number | undefined> {
+    if (last === revision) return revision;
+    try {
+      let reached = last;
+      for await (const batch of changesBetween(this.#kv, this.#clock, last + 1, revision)) {
+        await this.#take(batch);
+        reached = batch.revision;
+      }
+      return Math.max(reached, revision);
+    } catch (error) {
+      if (errorCode(error) === 'out_of_range') return undefined;
+      throw error;
+    }
+  }
+
+  async #take({ events }: WatchBatch): Promise<void> {
+    for (const event of events) {
+      const isPut = event.kind === 'put';
+      if (!isPut || event.item.version > 1) this.#noteLoss(isPut ? event.item.key : event.key);
+      if (isPut) await this.#mark(event.item);
+    }
+  }
+
+  /** Reads all roots, and then what has changed meanwhile. Undefined when that is not known any more. */
+  async #readAll(rest?: Rest): Promise<number | undefined> {
+    this.#marked = new MarkedGroups();
+    let reached: number | undefined = await currentRevision(this.#kv);
+    let followedAt = this.#clock.monotonic();
+    for (const { prefix } of this.#kinds) {
+      for await (const items of rootRows(this.#kv, prefix, { rest })) {
+        await Promise.all(items.map((item) => this.#mark(item)));
+        // The history is kept for some time only.
+        if (this.#clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
+        reached = await this.#follow(reached, await currentRevision(this.#kv));
+        if (reached === undefined) return undefined;
+        followedAt = this.#clock.monotonic();
+      }
+    }
+    return this.#follow(reached, await currentRevision(this.#kv));
+  }
+
+  #groupOf(key: Uint8Array): Pick<Group, 'kind' | 'prefix'> | undefined {
+    const text = keyText(key);
+    const kind = this.#kinds.find(({ prefix }) => text.startsWith(prefix));
+    return kind && { kind, prefix: kind.groupOf(text) };
+  }
+
+  async #mark(item: KeyValue): Promise<void> {
+    const found = this.#groupOf(item.key);
+    if (found === undefined) return;
+    let group = this.#marked.find(found.prefix);
+    if (group === undefined) {
+      group = this.#marked.begin(found.kind, found.prefix);
+      this.#marked.keep(group);
+    }
+    await this.#marked.mark(group, found.kind.root(item));
+  }
+
+  #noteLoss(key: Uint8Array): void {
+    const found = this.#groupOf(key);
+    const group = found && this.#marked.find(found.prefix);
+    if (group !== undefined) group.hasLost = true;
+  }
+
+  /** Drops the marks of a group for those that its roots make now, and notes the blobs that are searched for. */
+  async #readAgain(
+    old: Group,
+    revision: number,
+    { search, rest }: { readonly search?: Search; readonly rest?: Rest | undefined },
+  ): Promise<void> {
+    const { kind, prefix } = old;
+    const group = this.#marked.begin(kind, prefix);
+    let isEmpty = true;
+    try {
+      for await (const items of rootRows(this.#kv, prefix, { revision, rest })) {
+        isEmpty = false;
+        const roots = items.map((item) => kind.root(item));
+        await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.note(blob, root))));
+      }
+    } catch (error) {
+      this.#marked.drop(group);
+      throw error;
+    }
+    this.#marked.drop(old);
+    this.#marked.keep(group);
+    if (isEmpty) this.#marked.drop(group);
+  }
+}
+
+async function unknownNeeds(root: Root): Promise<CairnError> {
+  const what = await root.describe(emptyDigest.hash);
+  const message = `${what} cannot be read as a whole, so any blob may be a part of it: store it again, or delete it`;
+  return new CairnError('failed_precondition', message);
+}

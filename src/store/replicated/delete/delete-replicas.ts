@@ -1,0 +1,66 @@
+// Deletes blobs on all nodes that have them. The tombstones are written first; a node that misses the deletion is marked as stale before
+// the response.
+
+import type { DeleteOptions } from '../../../base/blob-store.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { refuseWhenCutOff } from '../placement/cluster-map.js';
+import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
+import { askAbout } from '../quorum/query-replicas.js';
+import { enoughWithout, groupAt, missedBy } from '../quorum/replica-set.js';
+import type { WriteCopiesParts } from '../write/write-quorum.js';
+
+/** Deletes nothing when it is known beforehand that too few nodes can be reached. */
+export function deleteCopies(
+  parts: WriteCopiesParts,
+  hashes: readonly BlobHash[],
+  options: DeleteOptions = {},
+): Promise<boolean[]> {
+  return parts.changes.add(hashes, deleteOnAll(parts, hashes, options));
+}
+
+async function deleteOnAll(
+  parts: WriteCopiesParts,
+  hashes: readonly BlobHash[],
+  options: DeleteOptions,
+): Promise<boolean[]> {
+  const { map, behind, tombstones } = parts;
+  refuseWhenCutOff(map);
+  // Parts that come back are collected once more.
+  const withOldBlobs = options.partsOnly ? [] : map.withOldBlobs;
+  const isUp = (nodeId: string) => map.isUp(nodeId);
+  const known = { placement: map.placement, withOldBlobs };
+  for (const hash of hashes) if (!canDelete(known, hash, isUp)) throw refusalToDelete(known, hash, isUp);
+  const kind = options.partsOnly ? 'collected' : 'deleted';
+  await tombstones.record(hashes, kind);
+  const { placement } = map;
+  const quorum = { placement, withOldBlobs };
+  const holdersIn = (index: number) => {
+    const { replicas, joining, leaving } = placement.groups[index]!;
+    return [...new Set([...replicas, ...joining, ...leaving, ...withOldBlobs])];
+  };
+  const answers = await askAbout(
+    parts,
+    hashes,
+    holdersIn,
+    (store, some) => store.delete(some, options),
+    ({ silent }, at) => {
+      const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !silent.has(nodeId));
+      return isEnough ? enoughWithout(parts, silent) : 'open';
+    },
+  );
+  const reached = answers.map(({ silent }, at) => {
+    const asked = holdersIn(groupAt({ placement }, hashes[at]!).index);
+    return new Set(asked.filter((nodeId) => !silent.has(nodeId)));
+  });
+  const isGone = (at: number) => canDelete(quorum, hashes[at]!, (nodeId) => reached[at]!.has(nodeId));
+  // Where most have kept theirs, those that have not must fetch them again.
+  await behind.note(() =>
+    reached.flatMap((done, at) => missedBy(map, hashes[at]!, isGone(at) ? done : new Set(), 'deletion')),
+  );
+  const missed = hashes.filter((hash, at) => isGone(at) && missedBy(map, hash, reached[at]!, 'deletion').length > 0);
+  await tombstones.record(missed, kind);
+  for (const [at, hash] of hashes.entries()) {
+    if (!isGone(at)) throw refusalToDelete(quorum, hash, (nodeId) => reached[at]!.has(nodeId));
+  }
+  return answers.map(({ given }) => given.includes(true));
+}

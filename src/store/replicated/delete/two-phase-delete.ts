@@ -1,0 +1,246 @@
+// Deletes blobs whose copies lie on several nodes, with clients on all of them. In this order:
+//   1. A majority of a blob's replicas condemns it: from now on nobody is told that it is there who would rely on that.
+//   2. All nodes that have clients say which of the blobs these hold. Whoever was told before that one is there has its hold by now.
+//   3. The caller looks at the roots once more, in a new epoch: see `retain/deletion-epoch.ts`.
+//   4. The replicas that have condemned a blob delete it, unless it was stored again.
+// Every node may sweep at any time, also one that was frozen in between: a replica deletes only what it still condemns. What a cache has
+// promised is known to a majority of the blob's replicas, and so to one of those that condemn it, which refuses.
+
+import { unlessCanceled } from '../../../base/async/interruptible.js';
+import type { Clock } from '../../../base/clock.js';
+import type { DeletionCause } from '../../../base/deletion-cause.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import type { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { type Random, uniqueName } from '../../../base/random.js';
+import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
+import { groupOf, type Placement } from '../placement/placement.js';
+import type { BehindRows, Missed } from '../placement/stale-marks.js';
+import { type Copies, type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
+import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
+import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
+import { NodeStores } from '../quorum/node-stores.js';
+import type { Tombstones } from '../quorum/tombstones.js';
+import type { SweptBlobs, SweptNode } from '../replica/delete-participant.js';
+
+export interface SweepsParts {
+  readonly map: ClusterMap;
+  readonly behind: Pick<BehindRows, 'note'>;
+  readonly tombstones: Pick<Tombstones, 'record'>;
+  /** A backfill waits for the deletions in here before it decides about their blobs. */
+  readonly changes: Pick<ChangesUnderWay, 'add'>;
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly random: Random;
+  /** Names of the nodes that have clients. `failed_precondition` while there are some that know nothing of sweeps. */
+  clientNodes(): Promise<readonly string[]>;
+  nodeOf(nodeId: string): SweptNode;
+}
+
+/** See `CondemnedBlobs` in `retain/`. */
+export interface BegunSweep {
+  readonly blobs: readonly BlobHash[];
+  readonly refused?: ReadonlyMap<string, CairnError>;
+  end(unneeded: readonly BlobHash[]): Promise<SweptBlobs>;
+}
+
+/** Everybody who keeps one of the blobs, with its group. */
+export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): Missed[] {
+  return [...new Set(blobs.map((blob) => groupOf(placement, blob)))].flatMap((group) => {
+    const { replicas, joining, leaving } = placement.groups[group]!;
+    return [...replicas, ...joining, ...leaving].map((nodeId) => ({ nodeId, group }));
+  });
+}
+
+interface Sweep {
+  readonly name: string;
+  readonly cause: DeletionCause;
+  readonly beganAt: number;
+  /** What each node that was asked has condemned, by `hashKey`. */
+  readonly condemned: ReadonlyMap<string, ReadonlySet<string>>;
+}
+
+function isCondemnedAt({ condemned }: Pick<Sweep, 'condemned'>, blob: BlobHash): (nodeId: string) => boolean {
+  const key = hashKey(blob);
+  return (nodeId) => condemned.get(nodeId)?.has(key) === true;
+}
+
+export class Sweeps {
+  readonly takesOrders = true;
+  readonly #parts: SweepsParts;
+  readonly #nodes: NodeStores<SweptNode>;
+
+  constructor(parts: SweepsParts) {
+    this.#parts = parts;
+    this.#nodes = new NodeStores({ of: parts.nodeOf, clock: parts.clock });
+  }
+
+  /** See `SharedBlobs` in `retain/`. */
+  refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
+    const { map } = this.#parts;
+    if (map.isCurrent) return this.#refusals(blobs, () => (nodeId) => map.isUp(nodeId));
+    const reason = cutOff();
+    return new Map(blobs.map((blob) => [hashKey(blob), reason]));
+  }
+
+  /** `reaches` tells which nodes take part in the deletion of a blob. */
+  #refusals(
+    blobs: readonly BlobHash[],
+    reaches: (blob: BlobHash) => (nodeId: string) => boolean,
+  ): ReadonlyMap<string, CairnError> {
+    const { map } = this.#parts;
+    const impossible = blobs.filter((blob) => !canDelete(map, blob, reaches(blob)));
+    return new Map(impossible.map((blob) => [hashKey(blob), refusalToDelete(map, blob, reaches(blob))]));
+  }
+
+  /**
+   * See `SharedBlobs` in `retain/`. Fails with `unavailable` or `timeout` when a node with clients does not answer. What they hold goes
+   * all the same when somebody has ordered it.
+   */
+  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
+    if (cause !== 'ordered') return this.#condemnUnheld(blobs, cause);
+    const sweep = await this.#begin(blobs, cause);
+    const refused = this.#refusals(blobs, (blob) => isCondemnedAt(sweep, blob));
+    const end = (unneeded: readonly BlobHash[]) => this.#end(sweep, unneeded);
+    return { blobs: blobs.filter((blob) => !refused.has(hashKey(blob))), refused, end };
+  }
+
+  async #condemnUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
+    // What is in use is not touched, so that nobody has to wait for it.
+    const free = await this.#unheld(blobs);
+    const sweep = await this.#begin(free, cause);
+    const end = (unneeded: readonly BlobHash[]) => this.#end(sweep, unneeded);
+    try {
+      const condemned = free.filter((blob) => this.#isEnough(cause, blob, isCondemnedAt(sweep, blob)));
+      return { blobs: await this.#unheld(condemned), end };
+    } catch (error) {
+      await end([]);
+      throw error;
+    }
+  }
+
+  /** Those that no client holds, on any node. */
+  async #unheld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
+    const { clientNodes, nodeOf } = this.#parts;
+    if (blobs.length === 0) return [];
+    const nodeIds = await clientNodes();
+    const answers = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
+    const held = new Set(answers.flat().map(hashKey));
+    return blobs.filter((blob) => !held.has(hashKey(blob)));
+  }
+
+  async #begin(blobs: readonly BlobHash[], cause: DeletionCause): Promise<Sweep> {
+    const { map, clock, random } = this.#parts;
+    const name = uniqueName(random);
+    const beganAt = clock.monotonic();
+    const questions = new Map<string, BlobHash[]>();
+    for (const blob of blobs) {
+      const holders = holdersOf(map.placement, [blob]).map(({ nodeId }) => nodeId);
+      for (const nodeId of new Set([...holders, ...map.withOldBlobs])) {
+        if (!map.isUp(nodeId)) continue;
+        const question = questions.get(nodeId);
+        if (question === undefined) questions.set(nodeId, [blob]);
+        else question.push(blob);
+      }
+    }
+    const answers = await this.#askAll(
+      questions,
+      (node, some) => node.condemn(name, some, cause),
+      (done) => blobs.every((blob) => this.#isEnough(cause, blob, (nodeId) => done.has(nodeId))),
+    );
+    // What has to stay on one node stays on all.
+    const staying = new Set([...answers.values()].flat().map(hashKey));
+    const keysOf = (nodeId: string) => (answers.has(nodeId) ? questions.get(nodeId)! : []).map(hashKey);
+    const condemned = new Map(
+      [...questions.keys()].map((nodeId) => [nodeId, new Set(keysOf(nodeId).filter((key) => !staying.has(key)))]),
+    );
+    return { name, cause, beganAt, condemned };
+  }
+
+  /** What each node answers about its blobs. When that is enough, a node that hangs is waited for no longer than a slow one deserves. */
+  async #askAll<T>(
+    questions: ReadonlyMap<string, readonly BlobHash[]>,
+    ask: (node: SweptNode, blobs: readonly BlobHash[]) => Promise<T>,
+    isEnough: (done: ReadonlyMap<string, T>) => boolean,
+  ): Promise<ReadonlyMap<string, T>> {
+    const nodes = this.#nodes;
+    const attempts = [...questions].map(([nodeId, blobs]): CopyAttempt<T> => {
+      const run = (stopped: AbortSignal) =>
+        nodes.ask(nodeId, (node) => unlessCanceled(ask(node, blobs), stopped), stopped);
+      return { nodeId, run };
+    });
+    const judge = ({ done }: Copies<T>): Verdict => {
+      if (!isEnough(done)) return 'open';
+      return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isResting(nodeId)) ? 'enough' : 'over';
+    };
+    return (await gatherCopies(attempts, judge, this.#parts.clock)).done;
+  }
+
+  #end(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    return this.#parts.changes.add(unneeded, this.#recordAndDelete(sweep, unneeded));
+  }
+
+  /**
+   * Every explicit delete gets a tombstone. Collected and evicted blobs get one only if a node misses the deletion: if a restored
+   * snapshot brings one back, it is collected or evicted again.
+   */
+  async #recordAndDelete(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    if (sweep.cause === 'ordered' && this.#parts.map.isCurrent) {
+      await this.#parts.tombstones.record(unneeded, 'deleted').catch(async (error: unknown) => {
+        await this.#delete(sweep, []);
+        throw error;
+      });
+    }
+    return this.#delete(sweep, unneeded);
+  }
+
+  async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    const { map, clock, behind, tombstones } = this.#parts;
+    // After a long pause the replicas may have given up.
+    const isLate = clock.monotonic() - beganAt > limits.condemnedMilliseconds / 2;
+    const going = isLate || !map.isCurrent ? [] : unneeded;
+    const questions = new Map(
+      [...condemned].map(([nodeId, keys]) => [nodeId, going.filter((blob) => keys.has(hashKey(blob)))]),
+    );
+    const goneAt = (nodeId: string, answer: SweptBlobs | undefined): ReadonlySet<string> => {
+      const spared = new Set(answer?.spared.map(hashKey));
+      const asked = answer === undefined ? [] : questions.get(nodeId)!.map(hashKey);
+      return new Set(asked.filter((key) => !spared.has(key)));
+    };
+    const answers = await this.#askAll(
+      questions,
+      (node, some) => node.endSweep(name, some),
+      (done) => {
+        const gone = new Map([...done].map(([nodeId, answer]) => [nodeId, goneAt(nodeId, answer)]));
+        const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
+        return going.every((blob) => this.#isEnough(cause, blob, isGoneAt(blob)));
+      },
+    );
+    const gone = new Map([...questions.keys()].map((nodeId) => [nodeId, goneAt(nodeId, answers.get(nodeId))]));
+    const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
+    const isGone = (blob: BlobHash) => this.#isEnough(cause, blob, isGoneAt(blob));
+    await behind.note(() =>
+      going.flatMap((blob): Missed[] => {
+        const holders = holdersOf(map.placement, [blob]);
+        const isAsked = ({ nodeId }: Missed) => isCondemnedAt({ condemned }, blob)(nodeId);
+        const mayBeGone = ({ nodeId }: Missed) => isGoneAt(blob)(nodeId) || !answers.has(nodeId);
+        if (!holders.some((holder) => isAsked(holder) && mayBeGone(holder))) return [];
+        // Where most have kept theirs, those that have not must fetch them again.
+        return holders.filter(({ nodeId }) => !isGone(blob) || !isGoneAt(blob)(nodeId));
+      }),
+    );
+    const isMissed = (blob: BlobHash) => holdersOf(map.placement, [blob]).some(({ nodeId }) => !isGoneAt(blob)(nodeId));
+    const missed = going.filter((blob) => isGone(blob) && isMissed(blob));
+    await tombstones.record(missed, cause === 'ordered' ? 'deleted' : 'collected');
+    const found = new Set([...answers.values()].flatMap(({ deleted }) => deleted).map(hashKey));
+    return {
+      deleted: going.filter((blob) => found.has(hashKey(blob)) && isGone(blob)),
+      spared: unneeded.filter((blob) => !isGone(blob)),
+    };
+  }
+
+  /** Whether the blob can be deleted when these nodes take part. What nobody has ordered may come back, and goes another time. */
+  #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
+    const { placement, withOldBlobs } = this.#parts.map;
+    return canDelete({ placement, withOldBlobs: cause === 'ordered' ? withOldBlobs : [] }, blob, takesPart);
+  }
+}

@@ -1,0 +1,25 @@
+// What nodes ask of each other's notes.
+
+import type { BlobHash } from '../../../base/digest.js';
+import type { Note } from '../../../base/key-record-store.js';
+
+/** A reference that needs a blob. */
+export interface NeedingReference {
+  readonly blob: BlobHash;
+  readonly namespace: string;
+  readonly key: string;
+}
+
+export interface NodeNotes {
+  /** As `NoteStore.read`. */
+  readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
+  /** Writes those notes that win over what the node has. `conflict` when it does not keep one of them. */
+  mergeNotes(notes: readonly Note[]): Promise<void>;
+  /**
+   * In order of keys, from behind `after`; none mean the end. Empty ones say nothing: they are damaged, or only tell how far the node has
+   * looked.
+   */
+  listNotes(after: BlobHash | undefined): Promise<Note[]>;
+  /** For each of the blobs that the node's references need, one of these. */
+  findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]>;
+}

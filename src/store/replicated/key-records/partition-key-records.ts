@@ -1,0 +1,88 @@
+// Moves notes between the nodes that keep a group, and lists those of all groups. Later notes win wherever they meet, so it is enough to
+// hand over all there are.
+
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { BlobHash } from '../../../base/digest.js';
+import type { Note, NoteStore } from '../../../base/key-record-store.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf, lastBefore } from '../placement/placement.js';
+import { firstToSucceed } from '../quorum/first-to-succeed.js';
+import type { NodeStores } from '../quorum/node-stores.js';
+import { readersOf } from '../quorum/replica-set.js';
+import type { NodeNotes } from './node-key-records.js';
+import type { OwnNodeNotes } from './replica-key-records.js';
+
+export interface GroupNotesParts {
+  readonly map: ClusterMap;
+  readonly own: OwnNodeNotes;
+  readonly nodes: NodeStores<NodeNotes>;
+  /** The notes of the whole cluster. */
+  readonly replicated: Pick<NoteStore, 'write'>;
+}
+
+export class GroupNotes {
+  readonly #parts: GroupNotesParts;
+
+  constructor(parts: GroupNotesParts) {
+    this.#parts = parts;
+  }
+
+  /** Fetches from each of the nodes what this one lacks of the group. */
+  async fill(group: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
+    const { nodes, own } = this.#parts;
+    for (const nodeId of nodeIds) {
+      const list = (after: BlobHash | undefined) => nodes.ask(nodeId, (notes) => notes.listNotes(after));
+      for await (const notes of this.#pages(group, list, signal)) await own.mergeNotes(notes);
+    }
+  }
+
+  /** Whether this node has some of the group. */
+  async hasOwn(group: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const pages = this.#pages(group, (after) => this.#parts.own.listNotes(after), signal);
+    return (await pages.next()).done !== true;
+  }
+
+  /** Leaves to the others what this node has of the group, which it then has no more. */
+  async leave(group: number, signal: AbortSignal | undefined): Promise<void> {
+    const { replicated, own } = this.#parts;
+    for await (const notes of this.#pages(group, (after) => own.listNotes(after), signal)) {
+      await replicated.write(notes);
+      await own.delete(notes.map(({ key }) => key));
+    }
+  }
+
+  /** Those of the whole cluster, in order of their keys, from behind `after`; none mean the end. */
+  async list(after: BlobHash | undefined): Promise<readonly Note[]> {
+    const { nodes, map } = this.#parts;
+    const { placement } = map;
+    const first = after === undefined ? 0 : groupOf(placement, after);
+    for (let group = first; group < placement.groups.length; group++) {
+      const readers = readersOf(this.#parts, group);
+      if (readers.length === 0) continue;
+      const list = (from: BlobHash | undefined) =>
+        firstToSucceed(readers.map((nodeId) => () => nodes.ask(nodeId, (notes) => notes.listNotes(from))));
+      const pages = this.#pages(group, list, undefined, group === first ? after : undefined);
+      const { value } = await pages.next();
+      if (value !== undefined) return value;
+    }
+    return [];
+  }
+
+  async *#pages(
+    group: number,
+    list: (after: BlobHash | undefined) => Promise<Note[]>,
+    signal: AbortSignal | undefined,
+    from?: BlobHash,
+  ): AsyncGenerator<Note[], undefined> {
+    const { placement } = this.#parts.map;
+    const end = lastBefore(placement, group + 1)!;
+    for (let after = from ?? lastBefore(placement, group); ; ) {
+      refuseWhenCanceled(signal);
+      const page = await list(after);
+      const notes = page.filter(({ key, bytes }) => groupOf(placement, key) === group && bytes.length > 0);
+      if (notes.length > 0) yield notes;
+      after = page.at(-1)?.key;
+      if (after === undefined || Buffer.compare(after, end) >= 0) return;
+    }
+  }
+}

@@ -1,0 +1,177 @@
+// The notes of a cluster. Each lies on the replicas of its key's group, as blobs do.
+//   - A write is answered when a majority of the replicas has it on disk. A replica that missed it is noted as behind before that.
+//   - So a replica that is not behind knows what was written last, and is believed by itself. Other nodes hear a little later who is
+//     behind, and until then may answer with what was there before.
+
+import { unlessCanceled } from '../../../base/async/interruptible.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import type { Note, NoteStore } from '../../../base/key-record-store.js';
+import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
+import { groupOf, majority } from '../placement/placement.js';
+import type { BehindRows } from '../placement/stale-marks.js';
+import { type Copies, type CopyAttempt, gatherCopies } from '../quorum/await-quorum.js';
+import { noteMissed } from '../quorum/mark-stale.js';
+import type { NodeStores } from '../quorum/node-stores.js';
+import { type AskAboutParts, askAbout } from '../quorum/query-replicas.js';
+import { canHide, enoughWithout, readersOf, wakeSpared, writersOf } from '../quorum/replica-set.js';
+import { failureOf, verdictOn } from '../quorum/write-outcome.js';
+import type { NeedingReference, NodeNotes } from './node-key-records.js';
+
+export interface ReplicatedNotesParts extends AskAboutParts<NodeNotes> {
+  readonly map: ClusterMap;
+  readonly nodes: NodeStores<NodeNotes>;
+  readonly behind: Pick<BehindRows, 'note'>;
+  /** As `OwnNodeNotesParts.isLater`. */
+  readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
+  /** Of this node, which hears of most notes. */
+  readonly written: NoteStore['written'];
+}
+
+export class ReplicatedNotes implements NoteStore {
+  readonly written: NoteStore['written'];
+  readonly #parts: ReplicatedNotesParts;
+
+  constructor(parts: ReplicatedNotesParts) {
+    this.#parts = parts;
+    this.written = parts.written;
+  }
+
+  async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
+    const ask = (notes: NodeNotes, some: readonly BlobHash[]) => notes.readNotes(some);
+    /** Groups whose nearest reader has all notes that were answered. */
+    const believed = new Set<number>();
+    const nearestOf = (group: number) => {
+      const [nearest] = this.#readers(group);
+      if (nearest === undefined) return [];
+      if (this.#missesNothing(nearest, group)) believed.add(group);
+      return [nearest];
+    };
+    const nearest = await askAbout(this.#parts, keys, nearestOf, ask, ({ silent }) =>
+      silent.has(this.#parts.map.self) ? 'open' : 'enough',
+    );
+    const found = nearest.map(({ given }) => given[0]);
+    const left = keys.flatMap((key, at) => {
+      const isKnown = found[at] !== undefined || (nearest[at]!.silent.size === 0 && believed.has(this.#groupOf(key)));
+      return isKnown ? [] : [at];
+    });
+    const others = await askAbout(
+      this.#parts,
+      left.map((at) => keys[at]!),
+      (group) => this.#readers(group).slice(1),
+      ask,
+      ({ silent }, i) => {
+        const at = left[i]!;
+        const isHidden = this.#canHide(keys[at]!, [...nearest[at]!.silent, ...silent]);
+        return isHidden ? 'open' : enoughWithout(this.#parts, silent);
+      },
+    );
+    for (const [i, { given, silent }] of others.entries()) {
+      const at = left[i]!;
+      const notes = given.filter((note) => note !== undefined);
+      found[at] = notes.reduce<Uint8Array | undefined>(
+        (last, note) => (last === undefined || this.#parts.isLater(note, last) ? note : last),
+        undefined,
+      );
+      if (found[at] === undefined) this.#refuseToGuess(keys[at]!, [...nearest[at]!.silent, ...silent]);
+    }
+    return found;
+  }
+
+  #readers(group: number): string[] {
+    return readersOf(this.#parts, group);
+  }
+
+  #groupOf(key: BlobHash): number {
+    return groupOf(this.#parts.map.placement, key);
+  }
+
+  #missesNothing(nodeId: string, group: number): boolean {
+    const { map } = this.#parts;
+    const isReplica = map.placement.groups[group]!.replicas.includes(nodeId);
+    return isReplica && map.isCurrent && !map.isBehind(nodeId, group);
+  }
+
+  /** Whether what was written last could be on these nodes alone. */
+  #canHide(key: BlobHash, silent: readonly string[]): boolean {
+    return canHide(this.#parts.map, this.#groupOf(key), silent);
+  }
+
+  /** Fails if a note that nobody has could be on a majority of the nodes that did not answer. */
+  #refuseToGuess(key: BlobHash, silent: readonly string[]): void {
+    if (!this.#canHide(key, silent)) return;
+    throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked what lies under a key`);
+  }
+
+  write(notes: readonly Note[]): Promise<void> {
+    return this.#write(notes, false);
+  }
+
+  async #write(notes: readonly Note[], isLast: boolean): Promise<void> {
+    const { map, nodes, clock } = this.#parts;
+    const batches = new Map<string, Set<Note>>();
+    const groups = [...new Set(notes.map(({ key }) => map.placement.groups[this.#groupOf(key)]!))];
+    const writers = new Map(groups.map((group) => [group, writersOf(this.#parts, group, majority(group))]));
+    for (const note of notes) {
+      for (const nodeId of writers.get(map.placement.groups[this.#groupOf(note.key)]!)!) {
+        const batch = batches.get(nodeId);
+        if (batch === undefined) batches.set(nodeId, new Set([note]));
+        else batch.add(note);
+      }
+    }
+    const attempts = [...batches].map(([nodeId, batch]): CopyAttempt<void> => {
+      const run = (stopped: AbortSignal) =>
+        nodes.ask(nodeId, (theirs) => unlessCanceled(theirs.mergeNotes([...batch]), stopped), stopped);
+      return { nodeId, run };
+    });
+    const isOpen = (soFar: Copies<void>) => groups.some((group) => verdictOn(group, majority(group), soFar) === 'open');
+    const copies = await gatherCopies(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
+    const failed = groups.filter((group) => verdictOn(group, majority(group), copies) !== 'enough');
+    if (failed.length > 0) {
+      const woken = failed.filter((group) => wakeSpared(this.#parts, group, copies));
+      if (woken.length === 0 || isLast) throw failureOf(copies.failed, undefined);
+      return this.#write(notes, true);
+    }
+    refuseWhenCutOff(map);
+    const written = notes.map((note) => {
+      const has = (nodeId: string) => copies.done.has(nodeId) && batches.get(nodeId)!.has(note);
+      return { hash: note.key, done: { has } };
+    });
+    const areOnMost = await noteMissed(this.#parts, written);
+    const left = notes.filter((_, at) => !areOnMost[at]);
+    if (left.length > 0) await this.#write(left, isLast);
+  }
+
+  /** Replicas that have them already write nothing. */
+  keep(notes: readonly Note[]): Promise<void> {
+    return this.write(notes);
+  }
+
+  /** Of all nodes. `unavailable` when so many do not answer that a reference could be overlooked. */
+  async findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]> {
+    if (blobs.length === 0) return [];
+    const { map, nodes, clock } = this.#parts;
+    // Neighbours often are the same object.
+    const groups = [...new Set(map.placement.groups)];
+    // Those who joined with references of their own may be the only ones that have them.
+    const { withOldBlobs } = map;
+    const keepers = groups.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
+    const holders = [...new Set([...keepers, ...withOldBlobs])];
+    const attempts = holders
+      .filter((nodeId) => map.isUp(nodeId))
+      .map((nodeId): CopyAttempt<NeedingReference[]> => {
+        const run = (stopped: AbortSignal) =>
+          nodes.ask(nodeId, (notes) => unlessCanceled(notes.findReferences(blobs), stopped), stopped);
+        return { nodeId, run };
+      });
+    const isHidden = ({ done }: Copies<unknown>) =>
+      withOldBlobs.some((nodeId) => !done.has(nodeId)) ||
+      groups.some(({ replicas }) => replicas.filter((nodeId) => !done.has(nodeId)).length >= majority({ replicas }));
+    const answers = await gatherCopies(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
+    if (isHidden(answers)) {
+      const silent = holders.filter((nodeId) => !answers.done.has(nodeId));
+      throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked what needs these blobs`);
+    }
+    return holders.flatMap((nodeId) => answers.done.get(nodeId) ?? []);
+  }
+}

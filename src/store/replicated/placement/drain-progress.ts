@@ -1,0 +1,50 @@
+// How far a node is with handing off its partitions, and why it waits.
+
+import type { ClusterNode } from '../../../cluster/node-rows.js';
+import type { Placement } from './placement.js';
+import type { DataNode } from './placement-target.js';
+
+export interface DrainProgress {
+  /** Partitions that still name the node. At 0 the node is empty, and can be stopped. */
+  readonly partitionsLeft: number;
+  /** Set while the drain cannot finish without an operator: the cause, and what helps. */
+  readonly waitsBecause: string | undefined;
+}
+
+export interface DrainFacts {
+  readonly placement: Placement;
+  /** As `dataNodes` gives them. */
+  readonly nodes: readonly DataNode[];
+  /** The cluster's setting. */
+  readonly replicas: number;
+}
+
+export function drainProgress(
+  { nodeId, isOnline }: Pick<ClusterNode, 'nodeId' | 'isOnline'>,
+  { placement, nodes, replicas }: DrainFacts,
+): DrainProgress {
+  const left = placement.groups.filter((group) =>
+    [...group.replicas, ...group.joining, ...group.leaving].includes(nodeId),
+  );
+  const progress = (waitsBecause?: string) => ({ partitionsLeft: left.length, waitsBecause });
+  if (left.length === 0) return progress();
+  const others = nodes.filter((node) => node.nodeId !== nodeId && node.use !== 'excluded');
+  const staying = others.filter(({ use }) => use !== 'draining');
+  const wanted = Math.min(replicas, others.length + 1);
+  const kept = left.filter((group) => group.replicas.includes(nodeId));
+  if (kept.length > 0 && staying.length < wanted) {
+    const lower = staying.length === 0 ? '' : `, or accept fewer with \`cairn cluster replicas ${staying.length}\``;
+    return progress(
+      `each blob has ${wanted} replicas, and the other nodes can keep only ${staying.length}. Add a node, ` +
+        `or cancel with \`cairn cluster drain ${nodeId} off\`${lower}`,
+    );
+  }
+  const countsFor = (group: (typeof kept)[number]) =>
+    staying.filter(({ nodeId: other, use }) => use === 'open' || (use === 'kept' && group.replicas.includes(other)));
+  if (kept.some((group) => countsFor(group).length < wanted)) {
+    const names = staying.filter(({ use }) => use !== 'open').map((node) => node.nodeId);
+    return progress(`the nodes that have to take its blobs are offline or in maintenance: ${names.join(', ')}`);
+  }
+  if (isOnline || kept.length > 0) return progress();
+  return progress(`${nodeId} is offline: start it, or give it up with \`cairn cluster replace ${nodeId}\``);
+}

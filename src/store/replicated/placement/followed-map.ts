@@ -1,0 +1,151 @@
+// The map of the cluster, as the rows of the metadata under `cluster/` have it.
+
+import type { NodeState } from '../../../cluster/cluster.js';
+import type { FollowedRows } from '../../../meta/followed-rows.js';
+import { sweepsParts } from '../delete/client-nodes.js';
+import type { ClusterMap } from './cluster-map.js';
+import { holdsBlobs, writesTombstones } from './data-nodes.js';
+import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';
+import { decodePlacement, type Placement, placementKey } from './placement.js';
+import { behindPrefix, missedOfKey } from './stale-marks.js';
+
+/** Before there is a placement no node keeps anything. */
+const noPlacement: Placement = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
+
+export interface FollowedMapParts {
+  readonly self: string;
+  /** Those under `cluster/`. */
+  readonly rows: Pick<FollowedRows, 'get' | 'under' | 'revision' | 'isCurrent' | 'onChange'>;
+  readonly nodes: {
+    find(nodeId: string): { readonly isOnline: boolean; readonly state: NodeState; readonly zone: string } | undefined;
+    list(): readonly { readonly nodeId: string; readonly capabilities: readonly string[] }[];
+    onChange(listener: () => void): () => void;
+  };
+}
+
+export class FollowedMap implements ClusterMap {
+  readonly #parts: FollowedMapParts;
+  #placement = noPlacement;
+  #placementRevision = 0;
+  #behind: GroupsByNode = new Map();
+  #reports: readonly MoveReport[] = [];
+  #reported: GroupsByNode = new Map();
+  /** Rows have changed since they were read here. */
+  #isStale = true;
+  readonly #listeners = new Set<() => void>();
+  readonly #stopFollowing: readonly (() => void)[];
+
+  constructor(parts: FollowedMapParts) {
+    this.#parts = parts;
+    const changed = () => {
+      this.#isStale = true;
+      for (const listener of this.#listeners) listener();
+    };
+    this.#stopFollowing = [parts.rows.onChange(changed), parts.nodes.onChange(changed)];
+  }
+
+  get self(): string {
+    return this.#parts.self;
+  }
+
+  get placement(): Placement {
+    this.#read();
+    return this.#placement;
+  }
+
+  get revision(): number {
+    return this.#parts.rows.revision;
+  }
+
+  get placementRevision(): number {
+    this.#read();
+    return this.#placementRevision;
+  }
+
+  get isCurrent(): boolean {
+    return this.#parts.rows.isCurrent;
+  }
+
+  /** What nodes have reported, and the placement does not show yet. */
+  get reports(): readonly MoveReport[] {
+    this.#read();
+    return this.#reports;
+  }
+
+  isUp(nodeId: string): boolean {
+    return nodeId === this.self || this.#parts.nodes.find(nodeId)?.isOnline === true;
+  }
+
+  takesWrites(nodeId: string): boolean {
+    return this.isUp(nodeId) && this.#parts.nodes.find(nodeId)?.state !== 'maintenance';
+  }
+
+  absenceOf(nodeId: string): ReturnType<ClusterMap['absenceOf']> {
+    if (this.takesWrites(nodeId)) return undefined;
+    if (this.isUp(nodeId)) return 'in maintenance';
+    return this.#parts.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
+  }
+
+  isBehind(nodeId: string, group: number): boolean {
+    this.#read();
+    return this.#behind.get(nodeId)?.has(group) === true;
+  }
+
+  hasReported(nodeId: string, group: number): boolean {
+    this.#read();
+    return this.#reported.get(nodeId)?.has(group) === true;
+  }
+
+  get withOldBlobs(): readonly string[] {
+    const nodes = this.#parts.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
+    return nodes.map(({ nodeId }) => nodeId);
+  }
+
+  get recordsDeletions(): boolean {
+    return this.#parts.nodes
+      .list()
+      .every(({ capabilities }) => !capabilities.includes(sweepsParts) || capabilities.includes(writesTombstones));
+  }
+
+  distance(nodeId: string): number {
+    if (nodeId === this.self) return 0;
+    const { nodes } = this.#parts;
+    const zone = nodes.find(this.self)?.zone;
+    return zone !== undefined && zone !== '' && zone === nodes.find(nodeId)?.zone ? 1 : 2;
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  close(): void {
+    for (const stop of this.#stopFollowing) stop();
+  }
+
+  #read(): void {
+    if (!this.#isStale) return;
+    this.#isStale = false;
+    const { rows } = this.#parts;
+    const row = rows.get(placementKey);
+    if (row !== undefined && row.revision !== this.#placementRevision) {
+      this.#placement = decodePlacement(row.value);
+      this.#placementRevision = row.revision;
+    }
+    this.#behind = byNode([...rows.under(behindPrefix)].flatMap(({ key }) => missedOfKey(key) ?? []));
+    this.#reports = [...rows.under(movedPrefix)].flatMap((each) => decodeMoveReport(each) ?? []);
+    this.#reported = byNode(this.#reports);
+  }
+}
+
+type GroupsByNode = ReadonlyMap<string, ReadonlySet<number>>;
+
+function byNode(all: readonly { readonly nodeId: string; readonly group: number }[]): GroupsByNode {
+  const groups = new Map<string, Set<number>>();
+  for (const { nodeId, group } of all) {
+    const known = groups.get(nodeId);
+    if (known === undefined) groups.set(nodeId, new Set([group]));
+    else known.add(group);
+  }
+  return groups;
+}

@@ -1,0 +1,96 @@
+// What becomes of groups that have lost too many of their nodes for good. Nodes find out by themselves that somebody is away, but never
+// that this is for ever: that is for operators to say.
+
+import { untilTrue } from '../../../base/async/until-true.js';
+import type { Clock } from '../../../base/clock.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import type { Random } from '../../../base/random.js';
+import { untilCommitted } from '../../../meta/commit-retry.js';
+import { textKey } from '../../../meta/keys.js';
+import type { KeyRange, KvStore } from '../../../meta/kv.js';
+import type { ClusterMap } from './cluster-map.js';
+import { movedKey } from './move-reports.js';
+import { encodePlacement, majority, type Placement, placementKey } from './placement.js';
+import type { DataNode } from './placement-target.js';
+import { draw, nameSeed } from './rendezvous.js';
+import { behindKey } from './stale-marks.js';
+
+export interface LostCopiesParts {
+  readonly kv: Pick<KvStore, 'txn'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange'>;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** A node that is not known is gone for good. */
+type IsKnown = (nodeId: string) => boolean;
+
+/** Groups of which too many nodes are gone for good for the others to know all blobs. They take no writes, and cannot be copied. */
+export function lostGroups({ map }: Pick<LostCopiesParts, 'map'>, isKnown: IsKnown): number[] {
+  return [...map.placement.groups.entries()].flatMap(([index, group]) => {
+    const left = group.replicas.filter(isKnown);
+    const isWhole = left.length >= majority(group) || left.some((nodeId) => !map.isBehind(nodeId, index));
+    return isWhole ? [] : [index];
+  });
+}
+
+/**
+ * Has lost groups go on with what their other nodes have left, or with nothing, on one of `nodes`. `no_node` when a group needs one,
+ * and none is open.
+ */
+export async function acceptLoss(parts: LostCopiesParts, isKnown: IsKnown, nodes: readonly DataNode[]): Promise<void> {
+  while (lostGroups(parts, isKnown).length > 0) {
+    await changePlacement(parts, (placement) => {
+      const groups = [...placement.groups];
+      const rows: KeyRange[] = [];
+      for (const index of lostGroups(parts, isKnown).slice(0, limits.lossesAtOnceCountMax)) {
+        const { replicas, joining, leaving } = groups[index]!;
+        const [first = newcomerFor(index, nodes), ...others] = [...replicas, ...leaving, ...joining].filter(isKnown);
+        // Those that leave send the first what it lacks, as long as they do not count as behind.
+        groups[index] = { replicas: [first], joining: [], leaving: others };
+        for (const nodeId of [first, ...others]) {
+          for (const key of [behindKey, movedKey]) rows.push({ start: textKey(key({ nodeId, group: index })) });
+        }
+      }
+      return rows.length === 0 ? undefined : { groups, rows };
+    });
+  }
+}
+
+function newcomerFor(group: number, nodes: readonly DataNode[]): string {
+  const drawn = nodes
+    .filter(({ use }) => use === 'open')
+    .map(({ nodeId, weight }) => ({ nodeId, order: draw(nameSeed(nodeId), group, weight) }));
+  if (drawn.length === 0) throw new CairnError('no_node', 'no node is there to take new blobs');
+  return drawn.reduce((least, each) => (each.order < least.order ? each : least)).nodeId;
+}
+
+interface Change {
+  readonly groups: Placement['groups'];
+  /** Of the metadata, to be deleted with it. */
+  readonly rows: readonly KeyRange[];
+}
+
+/** `next` gives undefined when nothing is to change. Resolves when the map shows the change. */
+async function changePlacement(
+  { kv, map, clock, random }: LostCopiesParts,
+  next: (placement: Placement) => Change | undefined,
+): Promise<void> {
+  await untilCommitted({ clock, random }, async () => {
+    const { placement, placementRevision } = map;
+    const change = next(placement);
+    if (change === undefined) return true;
+    const key = textKey(placementKey);
+    const { succeeded } = await kv.txn({
+      compares: [{ key, target: 'revision', is: '=', value: placementRevision }],
+      success: [
+        { kind: 'put', key, value: encodePlacement({ ...placement, groups: change.groups }) },
+        ...change.rows.map((range) => ({ kind: 'delete', range }) as const),
+      ],
+    });
+    const isNewer = () => map.placementRevision !== placementRevision;
+    await untilTrue(isNewer, (listener) => map.onChange(listener), clock, limits.ownChangeMillisecondsMax);
+    return succeeded || undefined;
+  });
+}

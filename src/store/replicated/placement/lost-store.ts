@@ -1,0 +1,109 @@
+// What happens when a node comes back without blobs that it has acknowledged: with a new disk under its old name, or with an old copy of
+// its store. It must not count in any quorum. So its places as a replica go to a name that no node has, as if that machine were gone
+// for good, and the node is backfilled like any newcomer.
+
+import { prefixRange, textKey, unchanged } from '../../../meta/keys.js';
+import type { KvStore, Operation } from '../../../meta/kv.js';
+import { TxnWriter } from '../../../meta/txn-writer.js';
+import { movedPrefix } from './move-reports.js';
+import { decodePlacement, encodePlacement, type Placement, placementKey } from './placement.js';
+import { behindKey, behindPrefix, missedAgain } from './stale-marks.js';
+
+const storesPrefix = 'cluster/stores/';
+
+/**
+ * To be called before the node looks at the placement, and before others can ask it for blobs. `storeId` names the store that it has
+ * now. Returns whether that is another one than before.
+ */
+export function noteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
+  return changeStore(kv, nodeId, storeId);
+}
+
+/** Whether nodes keep blobs on their own disks. */
+export async function areBlobsOnNodes(kv: Pick<KvStore, 'range'>): Promise<boolean> {
+  return (await kv.range(prefixRange(textKey(storesPrefix)), { limit: 1 })).items.length > 0;
+}
+
+/** Says the same of a node that is away, and may never come back. */
+export async function loseStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string): Promise<void> {
+  await changeStore(kv, nodeId, undefined);
+}
+
+/**
+ * For a store that has gone back in time. The node keeps its blobs and joins its partitions again, as a stale copy. `lostId` names the
+ * state of the store that is lost. May be repeated after a failure.
+ */
+export async function demoteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, lostId: string): Promise<void> {
+  for (;;) {
+    const row = await kv.get(textKey(placementKey));
+    if (row === undefined) return;
+    const { bits, groups } = decodePlacement(row.value);
+    const marks = new TxnWriter(kv);
+    for (const [group, { replicas, joining, leaving }] of groups.entries()) {
+      if (![...replicas, ...joining, ...leaving].includes(nodeId)) continue;
+      await marks.add({ kind: 'put', key: textKey(behindKey({ nodeId, group })), value: missedAgain });
+    }
+    await marks.end();
+    const demoted = groups.map((group) => {
+      if (!group.replicas.includes(nodeId)) return group;
+      const replicas = group.replicas.map((name) => (name === nodeId ? lostName(nodeId, lostId) : name));
+      return { ...group, replicas, joining: [...group.joining, nodeId] };
+    });
+    const { succeeded } = await kv.txn({
+      compares: [unchanged(row.key, row)],
+      success: [
+        { kind: 'put', key: row.key, value: encodePlacement({ bits, groups: demoted }) },
+        { kind: 'delete', range: prefixRange(textKey(`${movedPrefix}${nodeId}/`)) },
+      ],
+    });
+    if (succeeded) return;
+  }
+}
+
+function lostName(nodeId: string, lostId: string): string {
+  return `${nodeId} with the lost store ${lostId}`;
+}
+
+/** Without a new id, there is none. Returns whether the node had another one. */
+async function changeStore(
+  kv: Pick<KvStore, 'get' | 'txn'>,
+  nodeId: string,
+  storeId: string | undefined,
+): Promise<boolean> {
+  const storeKey = textKey(`${storesPrefix}${nodeId}`);
+  for (;;) {
+    const [known, row] = await Promise.all([kv.get(storeKey), kv.get(textKey(placementKey))]);
+    const lostId = known && new TextDecoder().decode(known.value);
+    if (storeId !== undefined && lostId === storeId) return false;
+    const success: Operation[] = [
+      storeId === undefined
+        ? { kind: 'delete', range: { start: storeKey } }
+        : { kind: 'put', key: storeKey, value: textKey(storeId) },
+    ];
+    // A node of an older release has not said which store it has.
+    const isLost = lostId !== undefined || storeId === undefined;
+    if (isLost && row !== undefined) {
+      const value = encodePlacement(withoutStore(decodePlacement(row.value), nodeId, lostId ?? ''));
+      success.push({ kind: 'put', key: row.key, value });
+      for (const prefix of [behindPrefix, movedPrefix]) {
+        success.push({ kind: 'delete', range: prefixRange(textKey(`${prefix}${nodeId}/`)) });
+      }
+    }
+    // The placement may be changing.
+    const compares = [unchanged(storeKey, known), unchanged(textKey(placementKey), row)];
+    if ((await kv.txn({ compares, success })).succeeded) return isLost;
+  }
+}
+
+function withoutStore({ bits, groups }: Placement, nodeId: string, lostId: string): Placement {
+  const isOther = (name: string) => name !== nodeId;
+  const lost = lostName(nodeId, lostId);
+  return {
+    bits,
+    groups: groups.map(({ replicas, joining, leaving }) => ({
+      replicas: replicas.map((name) => (isOther(name) ? name : lost)),
+      joining: joining.filter(isOther),
+      leaving: leaving.filter(isOther),
+    })),
+  };
+}

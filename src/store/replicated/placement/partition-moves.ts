@@ -1,0 +1,25 @@
+// How much is still to be moved until a placement is what is wanted.
+
+import { nextPlacement } from './next-placement.js';
+import type { Placement } from './placement.js';
+import { withFilled, withLeft } from './placement-events.js';
+import type { PlacementAims } from './placement-target.js';
+
+/** The number of copies of groups that nodes have yet to fetch. Plays all steps as if nodes were done with each at once. */
+export function countMoves(placement: Placement, aims: PlacementAims): number {
+  let moves = 0;
+  let now = placement;
+  for (;;) {
+    let next = now;
+    for (const [index, { joining, leaving }] of now.groups.entries()) {
+      for (const nodeId of joining) {
+        next = withFilled(next, index, nodeId);
+        moves++;
+      }
+      for (const nodeId of leaving) next = withLeft(next, index, nodeId);
+    }
+    next = nextPlacement(next, aims);
+    if (next === now) return moves;
+    now = next;
+  }
+}

@@ -1,0 +1,201 @@
+// Changes the placement, on the node that looks after the cluster: by what nodes have reported, and towards what is wanted. Every change
+// is one transaction that fails if anything it rests on has changed, so two nodes that both believe it is their turn do no harm.
+
+import type { Clock } from '../../../base/clock.js';
+import { limits } from '../../../base/limits.js';
+import { absent, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
+import type { Compare, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
+import { type MoveReport, movedKey } from './move-reports.js';
+import { nextPlacement } from './next-placement.js';
+import { encodePlacement, type Placement, type PlacementGroup, placementKey } from './placement.js';
+import { firstPlacement, withFilled, withLeft } from './placement-events.js';
+import type { PlacementAims } from './placement-target.js';
+import { mustBeWhole } from './settle-partition.js';
+import { behindKey, behindPrefix, type Missed, missedAgain } from './stale-marks.js';
+
+/** What a change of the placement rests on. */
+export interface PlacementState {
+  /** Undefined before the first placement. */
+  readonly row: KeyValue | undefined;
+  readonly placement: Placement;
+  readonly reports: readonly MoveReport[];
+  readonly aims: PlacementAims;
+  /** Nodes that may have blobs from before there was a placement. */
+  readonly holders: readonly string[];
+}
+
+export interface PlacementKeeperParts {
+  readonly kv: Pick<KvStore, 'txn'>;
+  readonly clock: Pick<Clock, 'after'>;
+  /** Undefined while there is nothing to go by, or it is another node's turn. */
+  state(): PlacementState | undefined;
+  /** Holds as long as it is this node's turn. */
+  compare(): Compare;
+  /** Awaited before blobs get their first places. Fails while there are nodes that would not keep to them. */
+  beginsPlacing(): Promise<void>;
+  /** Told why a change could not be made, and not again until one could be. It is tried again. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+export class PlacementKeeper {
+  readonly #parts: PlacementKeeperParts;
+  #cancel = () => {};
+  #working: Promise<void> | undefined;
+  #isInTrouble = false;
+  #isClosed = false;
+
+  constructor(parts: PlacementKeeperParts) {
+    this.#parts = parts;
+  }
+
+  /** To be called after every change, and now and then. */
+  look(): void {
+    if (this.#isClosed || this.#working !== undefined) return;
+    this.#cancel();
+    this.#working = this.#step()
+      .then((isChanged) => {
+        this.#isInTrouble = false;
+        return isChanged;
+      })
+      .catch((error: unknown) => {
+        if (!this.#isInTrouble) this.#parts.onFailed(error);
+        this.#isInTrouble = true;
+        return false;
+      })
+      .then((isChanged) => {
+        this.#working = undefined;
+        // The rows that follow from this change are seen a little later.
+        if (!this.#isClosed) {
+          this.#cancel = this.#parts.clock.after(
+            isChanged ? limits.placementStepMilliseconds : limits.placementLookMilliseconds,
+            () => this.look(),
+          );
+        }
+      });
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancel();
+    await this.#working;
+  }
+
+  /** Returns whether the placement was changed. */
+  async #step(): Promise<boolean> {
+    const { kv, state, compare } = this.#parts;
+    const now = state();
+    if (now === undefined) return false;
+    const { row, aims, holders } = now;
+    if (row === undefined) await this.#parts.beginsPlacing();
+    // A node that has missed something since it has filled a group fills it once more. The others do not wait for that.
+    const isDue = ({ nodeId, group, outcome }: MoveReport) => outcome !== 'filled' || !aims.isBehind(nodeId, group);
+    const reports = now.reports.filter(isDue).slice(0, limits.moveReportsAtOnceCountMax);
+    const reported = after(now, reports);
+    const wanted = row === undefined ? firstPlacement(aims, holders) : nextPlacement(reported, aims);
+    const { placement, joins, losses, whole } = withFewMoves(reported, wanted);
+    if (placement === now.placement && reports.length === 0) return false;
+    const key = textKey(placementKey);
+    const deletion = (name: string): Operation => ({ kind: 'delete', range: { start: textKey(name) } });
+    const filled = reports.filter(({ outcome }) => outcome === 'filled');
+    const left = reports.filter(({ outcome }) => outcome === 'left');
+    const operations = new Map<string, Operation>();
+    for (const report of reports) operations.set(movedKey(report), deletion(movedKey(report)));
+    for (const report of left) operations.set(behindKey(report), deletion(behindKey(report)));
+    const missed = ({ nodeId, group }: Missed) => {
+      const name = behindKey({ nodeId, group });
+      operations.set(name, { kind: 'put', key: textKey(name), value: missedAgain });
+    };
+    // Nobody has told a stranger to the group what was deleted.
+    for (const report of reports) if (report.outcome === 'stray' && !isNamed(now.placement, report)) missed(report);
+    for (const join of joins) {
+      // Whatever the node has of the group, or reports of it, is from before.
+      operations.set(movedKey(join), deletion(movedKey(join)));
+      missed(join);
+    }
+    // A former replica has nothing that the others lack, so no reader has to wait for it if it is lost.
+    for (const loss of losses) missed(loss);
+    for (const nodeId of leftOut(now.placement, placement)) {
+      const prefix = `${behindPrefix}${nodeId}/`;
+      // A transaction changes no row twice.
+      for (const name of [...operations.keys()]) if (name.startsWith(prefix)) operations.delete(name);
+      operations.set(prefix, { kind: 'delete', range: prefixRange(textKey(prefix)) });
+    }
+    const { succeeded } = await kv.txn({
+      compares: [
+        ...[compare(), unchanged(key, row)],
+        ...[...filled, ...whole].map((replica) => absent(textKey(behindKey(replica)))),
+      ],
+      success: [
+        ...(placement === now.placement ? [] : [{ kind: 'put', key, value: encodePlacement(placement) } as const]),
+        ...operations.values(),
+      ],
+    });
+    return succeeded;
+  }
+}
+
+/** Nodes that no group names any more, such as lost ones that have been replaced. */
+function leftOut(before: Placement, changed: Placement): Iterable<string> {
+  const namesIn = ({ replicas, joining, leaving }: PlacementGroup) => [...replicas, ...joining, ...leaving];
+  const missing = new Set(before.groups.flatMap((group, i) => (group === changed.groups[i] ? [] : namesIn(group))));
+  for (const group of missing.size === 0 ? [] : changed.groups) {
+    for (const nodeId of namesIn(group)) missing.delete(nodeId);
+  }
+  return missing;
+}
+
+function after({ placement }: PlacementState, reports: readonly MoveReport[]): Placement {
+  let changed = placement;
+  for (const { nodeId, group, outcome } of reports) {
+    if (outcome === 'left') changed = withLeft(changed, group, nodeId);
+    else if (outcome === 'stray') changed = withStray(changed, group, nodeId);
+    else changed = withFilled(changed, group, nodeId);
+  }
+  return changed;
+}
+
+/** A node has blobs of a group that does not name it. It has to send them to the group, like one that leaves it. */
+function withStray(placement: Placement, index: number, nodeId: string): Placement {
+  const group = placement.groups[index];
+  if (group === undefined || isNamed(placement, { nodeId, group: index })) return placement;
+  return { ...placement, groups: placement.groups.with(index, { ...group, leaving: [...group.leaving, nodeId] }) };
+}
+
+function isNamed({ groups }: Placement, { nodeId, group }: Missed): boolean {
+  const { replicas = [], joining = [], leaving = [] } = groups[group] ?? {};
+  return [...replicas, ...joining, ...leaving].includes(nodeId);
+}
+
+interface Moves {
+  readonly placement: Placement;
+  readonly joins: readonly Missed[];
+  /** Replicas whose places in a group others have taken. */
+  readonly losses: readonly Missed[];
+  /** Replicas that must not be behind when others go. */
+  readonly whole: readonly Missed[];
+}
+
+/** Puts off the groups that do not fit into one transaction. Each group may change by itself. */
+function withFewMoves(before: Placement, wanted: Placement): Moves {
+  const joins: Missed[] = [];
+  const losses: Missed[] = [];
+  const whole: Missed[] = [];
+  if (before.bits !== wanted.bits) return { placement: wanted, joins, losses, whole };
+  let isChanged = false;
+  const groups = wanted.groups.map((group, index) => {
+    const was = before.groups[index]!;
+    if (group === was) return group;
+    const coming = group.joining.filter((nodeId) => !was.joining.includes(nodeId));
+    const replaced = group.leaving.filter((nodeId) => was.replicas.includes(nodeId));
+    const staying = mustBeWhole(was.replicas.length, group.replicas.length) ? group.replicas : [];
+    const movesCount = [joins, losses, whole, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
+    if (movesCount > limits.joinsAtOnceCountMax) return was;
+    const inGroup = (nodeId: string): Missed => ({ nodeId, group: index });
+    joins.push(...coming.map(inGroup));
+    losses.push(...replaced.map(inGroup));
+    whole.push(...staying.map(inGroup));
+    isChanged = true;
+    return group;
+  });
+  return { placement: isChanged ? { ...wanted, groups } : before, joins, losses, whole };
+}

@@ -1,0 +1,56 @@
+// Takes out of a group which nodes are not, or no longer, its own. It rests on this rule, which every change of a placement keeps: each
+// blob whose write was answered is with a majority of the group's replicas.
+
+import type { PlacementGroup } from './placement.js';
+import type { DataNode } from './placement-target.js';
+
+export interface GroupAims {
+  readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use'>>;
+  /** At least 1. */
+  readonly copies: number;
+  isBehind(nodeId: string): boolean;
+}
+
+/** Replicas that are to go stand last. Answers the same object when nothing changes. */
+export function settleGroup(group: PlacementGroup, aims: GroupAims): PlacementGroup {
+  const { nodes, copies } = aims;
+  const rank = (nodeId: string) => urgencyToReplace(nodes.get(nodeId));
+  const ordered = [...group.replicas].sort((a, b) => rank(a) - rank(b));
+  const known = ordered.filter((nodeId) => nodes.has(nodeId)).length;
+  const replicas = ordered.slice(0, countThatStays(ordered, Math.max(1, Math.min(copies, known)), aims));
+  const joining = group.joining.filter((nodeId) => rank(nodeId) === 0);
+  const leaving = [
+    ...group.leaving,
+    ...group.joining.filter((nodeId) => rank(nodeId) > 0),
+    ...ordered.slice(replicas.length),
+  ].filter((nodeId) => nodes.has(nodeId));
+  const settled = { replicas, joining, leaving };
+  return isSame(settled, group) ? group : settled;
+}
+
+/** 0 for a node that keeps its place. */
+export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): number {
+  if (node === undefined) return 3;
+  return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
+}
+
+function countThatStays(replicas: readonly string[], wanted: number, { isBehind }: GroupAims): number {
+  const { length } = replicas;
+  if (length <= wanted) return length;
+  if (!mustBeWhole(length, wanted) || !replicas.slice(0, wanted).some(isBehind)) return wanted;
+  return mustBeWhole(length, length - 1) ? length : length - 1;
+}
+
+/**
+ * Whether so many replicas can become fewer only if those that stay miss nothing. Of an even number one can go in any case: a majority
+ * without it is a majority of the others.
+ */
+export function mustBeWhole(count: number, left: number): boolean {
+  return left < count && !(count % 2 === 0 && left === count - 1);
+}
+
+function isSame(a: PlacementGroup, b: PlacementGroup): boolean {
+  const isEqual = (some: readonly string[], others: readonly string[]) =>
+    some.length === others.length && some.every((nodeId, i) => nodeId === others[i]);
+  return isEqual(a.replicas, b.replicas) && isEqual(a.joining, b.joining) && isEqual(a.leaving, b.leaving);
+}

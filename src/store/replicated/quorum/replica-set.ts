@@ -1,0 +1,122 @@
+// Which nodes may have a blob, or a note, which are to get it, and which have missed that.
+
+import type { BlobHash } from '../../../base/digest.js';
+import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
+import { groupOf, majority, type PlacementGroup } from '../placement/placement.js';
+import type { Missed } from '../placement/stale-marks.js';
+import type { Copies, Verdict } from './await-quorum.js';
+import type { NodeStores } from './node-stores.js';
+import { tooFew } from './write-outcome.js';
+
+interface ChooseNodesParts {
+  readonly map: ClusterMap;
+  readonly nodes: Pick<NodeStores, 'isResting' | 'wake'>;
+}
+
+export interface GroupNodesParts extends ChooseNodesParts {
+  readonly nodes: NodeStores;
+}
+
+/** The group of a blob, and its index in the placement. */
+export function groupAt(
+  { placement }: Pick<ClusterMap, 'placement'>,
+  hash: BlobHash,
+): { readonly index: number; readonly group: PlacementGroup } {
+  const index = groupOf(placement, hash);
+  return { index, group: placement.groups[index]! };
+}
+
+/** All nodes that may have blobs of the group, those first that are near and miss nothing. */
+export function readersOf({ map, nodes }: ChooseNodesParts, index: number): string[] {
+  const { replicas, joining, leaving } = map.placement.groups[index]!;
+  const cost = (nodeId: string) =>
+    map.distance(nodeId) +
+    (map.isBehind(nodeId, index) || joining.includes(nodeId) ? 4 : 0) +
+    (nodes.isResting(nodeId) ? 8 : 0) +
+    (map.isUp(nodeId) ? 0 : 16);
+  return [...replicas, ...leaving, ...joining].sort((a, b) => cost(a) - cost(b));
+}
+
+/** The fewest online, current replicas that any partition has. */
+export function currentCopiesMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isBehind'>): number {
+  const countIn = ({ replicas }: PlacementGroup, index: number) =>
+    replicas.filter((nodeId) => map.isUp(nodeId) && !map.isBehind(nodeId, index)).length;
+  return map.placement.groups.reduce((least, group, index) => Math.min(least, countIn(group, index)), Infinity);
+}
+
+export type HidingPlaces = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
+
+/**
+ * Whether these nodes alone may have what was stored in the group. One that leaves it has nothing that others lack if it is behind, unless
+ * it brought that along.
+ */
+export function canHide(map: HidingPlaces, index: number, nodeIds: readonly string[]): boolean {
+  const { replicas, leaving } = map.placement.groups[index]!;
+  const mayHaveMore = (nodeId: string) => !map.isBehind(nodeId, index) || map.withOldBlobs.includes(nodeId);
+  const holders = nodeIds.filter(
+    (nodeId) => replicas.includes(nodeId) || (leaving.includes(nodeId) && mayHaveMore(nodeId)),
+  );
+  return holders.length >= majority({ replicas });
+}
+
+/** Nodes that may have blobs of a group, in the order in which they are asked. */
+export interface ReadingOrder {
+  /** One at most. */
+  readonly nearest: readonly string[];
+  readonly others: readonly string[];
+  /** Those that are believed not to answer. They are asked only if the others cannot tell. */
+  readonly away: readonly string[];
+}
+
+export function readingOrderOf(parts: ChooseNodesParts, index: number): ReadingOrder {
+  const { map } = parts;
+  const { leaving } = map.placement.groups[index]!;
+  // What a node has brought along may be nowhere else.
+  const isSpared = (nodeId: string) =>
+    isAway(parts, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
+  const readers = readersOf(parts, index);
+  const [nearest, ...others] = readers.filter((nodeId) => !isSpared(nodeId));
+  return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSpared) };
+}
+
+function isAway({ map, nodes }: ChooseNodesParts, nodeId: string): boolean {
+  return !map.isUp(nodeId) || nodes.isResting(nodeId);
+}
+
+/** The verdict when enough nodes have answered: the silent ones are waited for unless they are believed to be away. */
+export function enoughWithout(parts: ChooseNodesParts, silent: Iterable<string>): Verdict {
+  return [...silent].every((nodeId) => isAway(parts, nodeId)) ? 'over' : 'enough';
+}
+
+/** The nodes that a write of the group goes to. Fails when they are too few. */
+export function writersOf({ map, nodes }: ChooseNodesParts, group: PlacementGroup, needed: number): string[] {
+  refuseWhenCutOff(map);
+  const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
+  const replicasAmong = (some: readonly string[]) => some.filter((nodeId) => group.replicas.includes(nodeId)).length;
+  if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), group, { needed, map });
+  const awake = able.filter((nodeId) => !nodes.isResting(nodeId));
+  return replicasAmong(awake) < needed ? able : awake;
+}
+
+/** Has nodes asked again that were left alone by a write that failed without them. Returns whether there are any. */
+export function wakeSpared(
+  { map, nodes }: ChooseNodesParts,
+  { replicas }: PlacementGroup,
+  { done, failed }: Copies<unknown>,
+): boolean {
+  const spared = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.takesWrites(nodeId));
+  for (const nodeId of spared) nodes.wake(nodeId);
+  return spared.length > 0;
+}
+
+/** Nodes that were to write or delete the blob and have not; also those that have joined its group since this began. */
+export function missedBy(
+  map: Pick<ClusterMap, 'placement'>,
+  hash: BlobHash,
+  done: { has(nodeId: string): boolean },
+  what: 'write' | 'deletion',
+): Missed[] {
+  const { index, group } = groupAt(map, hash);
+  const members = [...group.replicas, ...group.joining, ...(what === 'deletion' ? group.leaving : [])];
+  return members.filter((nodeId) => !done.has(nodeId)).map((nodeId) => ({ nodeId, group: index }));
+}

@@ -1,0 +1,113 @@
+// The deletions that the cluster remembers, one row of the metadata for each blob. A replica that missed a deletion drops its copy only
+// if there is a tombstone; without one it keeps the blob, and the others fetch it.
+//
+// A write does not remove the tombstone of its blob, so that writes need no transaction. A tombstone therefore never decides alone: see
+// `gone-blobs.ts`.
+//
+// The rows are bounded by count, not by age, so no clock can expire them. They are in 256 shards, by the first byte of the hash, and each
+// shard keeps its newest rows. Explicit deletes are counted apart, so that evictions cannot push them out.
+
+import { Places } from '../../../base/async/semaphore.js';
+import { type BlobHash, hashHex, hashKey } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { Random } from '../../../base/random.js';
+import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
+import type { KeyValue, KvStore } from '../../../meta/kv.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf } from '../placement/placement.js';
+import { isSilence } from './node-stores.js';
+
+/** `deleted` by a user, or `collected` by garbage collection or eviction. */
+export type TombstoneKind = 'deleted' | 'collected';
+
+export interface TombstonesParts {
+  readonly kv: Pick<KvStore, 'txn' | 'range'>;
+  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'recordsDeletions'>;
+  readonly random: Random;
+}
+
+/** Not under `cluster/`, which every node keeps in memory. Backups of every release leave out `retain/`. */
+const prefix = 'retain/tombstones/';
+
+export class Tombstones {
+  readonly #parts: TombstonesParts;
+
+  constructor(parts: TombstonesParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Resolves when the tombstones are durable. Fails as the metadata does. If a node has missed a deletion, this must be called (again)
+   * after that node was marked as stale: see `weighTombstone`.
+   */
+  async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
+    const { kv, random } = this.#parts;
+    const value = textKey(kind);
+    const distinct = [...new Map(blobs.map((blob) => [hashKey(blob), blob])).values()];
+    await Promise.all(
+      batchesOf(distinct).map((batch) => {
+        const write = () => kv.txn({ success: batch.map((blob) => ({ kind: 'put', key: keyOf(blob), value })) });
+        // The replica that misses the deletion may have been the leader of the metadata.
+        return write().catch((error: unknown) => (isSilence(error) ? write() : Promise.reject(error)));
+      }),
+    );
+    for (const blob of distinct) {
+      // On average a shard is pruned when it has grown by a quarter, which needs no counter that a restart would lose.
+      const countMax = this.#countMax(blob, kind);
+      if (Buffer.from(random.bytes(4)).readUInt32BE() % (countMax / 4) !== 0) continue;
+      await this.#prune(hashHex(blob).slice(0, 2), kind, countMax).catch((error: unknown) => {
+        if (!isSilence(error)) throw error;
+      });
+    }
+  }
+
+  /**
+   * The revisions of the tombstones of these blobs, by `hashKey`. While a node of release 0.2.0 is in the cluster, any blob may have been deleted
+   * without one, so all are returned, as if they had been deleted just now.
+   */
+  async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
+    const { kv, map } = this.#parts;
+    if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
+    const places = new Places(limits.tombstonesReadAtOnceCountMax);
+    const pages = await Promise.all(blobs.map((blob) => places.run(() => kv.range({ start: keyOf(blob) }))));
+    return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
+  }
+
+  /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */
+  #countMax(blob: BlobHash, kind: TombstoneKind): number {
+    const { map } = this.#parts;
+    const group = groupOf(map.placement, blob);
+    const { replicas, joining, leaving } = map.placement.groups[group]!;
+    const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isBehind(nodeId, group));
+    return limits.tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];
+  }
+
+  async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
+    const { kv } = this.#parts;
+    const rows: KeyValue[] = [];
+    for (let more = true; more; ) {
+      const page = await kv.range(prefixRange(textKey(prefix + shard)), { after: rows.at(-1)?.key });
+      rows.push(...page.items);
+      more = page.more;
+    }
+    rows.sort((a, b) => b.revision - a.revision);
+    const oldest = rows.filter(({ value }) => keyText(value) === kind).slice(countMax);
+    for (const batch of batchesOf(oldest)) {
+      await kv.txn({
+        // A blob may have been deleted once more.
+        compares: batch.map((row) => unchanged(row.key, row)),
+        success: batch.map(({ key }) => ({ kind: 'delete', range: { start: key } })),
+      });
+    }
+  }
+}
+
+function keyOf(blob: BlobHash): Uint8Array {
+  return textKey(prefix + hashHex(blob));
+}
+
+/** As many in each as fit into a transaction. */
+function batchesOf<T>(items: readonly T[]): T[][] {
+  const size = limits.kvOperationsCountMax;
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, at) => items.slice(at * size, (at + 1) * size));
+}

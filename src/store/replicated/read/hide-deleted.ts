@@ -1,0 +1,62 @@
+// Keeps readers from seeing a deleted blob on a node that missed its deletion and has yet to catch up. Readers try current replicas
+// first, so a copy that they find on a stale node is rare, and worth a look at the metadata.
+
+import { Places } from '../../../base/async/semaphore.js';
+import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf } from '../placement/placement.js';
+import { isSilence } from '../quorum/node-stores.js';
+import {
+  askReplica,
+  type ReplicaState,
+  type ReplicaSurveyParts,
+  readStates,
+  weighTombstone,
+} from '../quorum/replica-survey.js';
+import type { Tombstones } from '../quorum/tombstones.js';
+
+export interface StaleCopiesParts extends ReplicaSurveyParts {
+  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isCurrent' | 'isUp' | 'withOldBlobs'>;
+  readonly tombstones: Pick<Tombstones, 'find'>;
+}
+
+interface FoundCopy {
+  readonly hash: BlobHash;
+  readonly nodeId: string;
+}
+
+/** Whether the copy may have outlived the deletion of its blob. Asks no other node. */
+export function isStaleCopy({ map }: Pick<StaleCopiesParts, 'map'>, { hash, nodeId }: FoundCopy): boolean {
+  if (!map.isBehind(nodeId, groupOf(map.placement, hash))) return false;
+  return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
+}
+
+/** The `hashKey` of each of these blobs that was deleted. None if the metadata cannot be reached: the copies are then served. */
+export async function findDeleted(parts: StaleCopiesParts, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
+  const { map, tombstones } = parts;
+  const { placement } = map;
+  const deleted = new Set<string>();
+  if (!map.isCurrent) return deleted;
+  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ifSilent));
+  const statesOf = new Map<number, Promise<ReplicaState[]>>();
+  const check = async (hash: BlobHash) => {
+    const index = groupOf(placement, hash);
+    const group = placement.groups[index]!;
+    const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
+    if (!statesOf.has(index)) statesOf.set(index, readStates(parts, index, asked));
+    const states = await statesOf.get(index)!;
+    const answers = await Promise.all(states.map((replica) => askReplica(parts, replica, hash).catch(ifSilent)));
+    const verdict = weighTombstone(group, answers.flat(), recorded.get(hashKey(hash))!);
+    if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
+  };
+  const places = new Places(limits.copiesAtOnceCountMax);
+  const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
+  await Promise.all(doubtful.map((hash) => places.run(() => check(hash)).catch(ifSilent)));
+  return deleted;
+}
+
+function ifSilent(error: unknown): [] {
+  if (!isSilence(error)) throw error;
+  return [];
+}

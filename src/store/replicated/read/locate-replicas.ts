@@ -1,0 +1,40 @@
+// Where the replicas of blobs are, for operators: the nodes that the placement names, and whether each has its copy.
+
+import type { BlobHash } from '../../../base/digest.js';
+import type { LocatedReplica } from '../../../cluster/cluster.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf } from '../placement/placement.js';
+import { type AskAboutParts, askAbout } from '../quorum/query-replicas.js';
+
+export interface LocateReplicasParts extends AskAboutParts {
+  readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isUp'>;
+}
+
+/** One list for each hash, in order. */
+export async function locateReplicas(
+  parts: LocateReplicasParts,
+  hashes: readonly BlobHash[],
+): Promise<LocatedReplica[][]> {
+  const { map } = parts;
+  const { placement } = map;
+  const namedIn = (group: number): Omit<LocatedReplica, 'isPresent'>[] => {
+    const { replicas, joining, leaving } = placement.groups[group]!;
+    return [
+      ...replicas.map((nodeId) => ({ nodeId, role: map.isBehind(nodeId, group) ? 'stale' : 'current' }) as const),
+      ...joining.map((nodeId) => ({ nodeId, role: 'joining' }) as const),
+      ...leaving.map((nodeId) => ({ nodeId, role: 'leaving' }) as const),
+    ];
+  };
+  const answers = await askAbout(
+    { ...parts, map: { placement } },
+    hashes,
+    (group) => namedIn(group).flatMap(({ nodeId }) => (map.isUp(nodeId) ? [nodeId] : [])),
+    (store, some) => store.stat(some),
+  );
+  return answers.map(({ given, givers }, at) =>
+    namedIn(groupOf(placement, hashes[at]!)).map((named) => {
+      const index = givers.indexOf(named.nodeId);
+      return { ...named, isPresent: index < 0 ? undefined : given[index] !== undefined };
+    }),
+  );
+}

@@ -1,0 +1,114 @@
+// Opens the nearest copy of a blob. The handle goes on with another one when that fails.
+
+import { unlessCanceled } from '../../../base/async/interruptible.js';
+import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import type { BlobHash } from '../../../base/digest.js';
+import type { BehindRows } from '../placement/stale-marks.js';
+import { type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
+import type { Hedges } from '../quorum/hedges.js';
+import { isSilence } from '../quorum/node-stores.js';
+import { type GroupNodesParts, groupAt, readingOrderOf } from '../quorum/replica-set.js';
+import { canHideBlob, refuseToGuess } from './find-replicas.js';
+import { findDeleted, isStaleCopy, type StaleCopiesParts } from './hide-deleted.js';
+import { ReplicatedHandle, type ReplicatedHandleParts } from './replicated-handle.js';
+
+export interface OpenNearestParts extends GroupNodesParts, Pick<StaleCopiesParts, 'tombstones'> {
+  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
+  readonly hedges: Hedges;
+  readonly clock: Clock;
+}
+
+export async function openNearest(parts: OpenNearestParts, hash: BlobHash): Promise<BlobHandle | undefined> {
+  const { map, nodes, behind, hedges } = parts;
+  const { index } = groupAt(map, hash);
+  const { nearest, others, away } = readingOrderOf(parts, index);
+  const readers = [...nearest, ...others, ...away];
+  // A node may catch up while it is asked.
+  const stale = readers.filter((nodeId) => isStaleCopy(parts, { hash, nodeId }));
+  const search = new CopySearch(parts, hash, readers);
+  await search.lookAt(nearest, () => 'enough');
+  await search.lookAt(others);
+  if (search.isOpen) await search.lookAt(away);
+  const first = search.end();
+  if (first === undefined) return undefined;
+  if (stale.includes(first.nodeId) && (await findDeleted(parts, [hash])).size > 0) {
+    await first.handle.close();
+    return undefined;
+  }
+  return new ReplicatedHandle({
+    self: map.self,
+    first,
+    others: readers.filter((nodeId) => nodeId !== first.nodeId),
+    openAt: (nodeId) => nodes.ask(nodeId, (store) => store.open(hash)),
+    hedges,
+    // The node gets another copy when it fills the group. If this cannot be noted now, its own scrubber finds it.
+    onLost: (lost) => {
+      behind.note(() => [{ nodeId: lost, group: index }]).catch(() => {});
+    },
+  });
+}
+
+/** Looks for a copy that can be read, at some nodes after the others. */
+class CopySearch {
+  readonly #parts: OpenNearestParts;
+  readonly #hash: BlobHash;
+  /** Nodes that have not said that they lack the blob. */
+  readonly #silent: Set<string>;
+  readonly #failures: unknown[] = [];
+  #found: ReplicatedHandleParts['first'] | undefined;
+  #isOver = false;
+
+  constructor(parts: OpenNearestParts, hash: BlobHash, readers: readonly string[]) {
+    this.#parts = parts;
+    this.#hash = hash;
+    this.#silent = new Set(readers);
+  }
+
+  /** Whether there may be a copy on the nodes that are left. */
+  get isOpen(): boolean {
+    return this.#found === undefined && canHideBlob(this.#parts.map, this.#hash, [...this.#silent]);
+  }
+
+  /** Resolves when a copy was found, or these nodes have none. Does nothing if there is one already. */
+  async lookAt(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
+    if (this.#found !== undefined || nodeIds.length === 0) return;
+    const { map, nodes, clock } = this.#parts;
+    if (nodeIds[0] === map.self && nodeIds.length === 1) {
+      await nodes.ask(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
+      return;
+    }
+    const attempts = nodeIds.map((nodeId): CopyAttempt<void> => {
+      const run = (stopped: AbortSignal) =>
+        nodes.ask(nodeId, (store) => unlessCanceled(this.#openAt(nodeId, store), stopped), stopped);
+      return { nodeId, run };
+    });
+    await gatherCopies(attempts, () => (this.#found === undefined ? judge() : 'over'), clock);
+  }
+
+  async #openAt(nodeId: string, store: BlobStore): Promise<void> {
+    try {
+      const handle = await store.open(this.#hash);
+      this.#silent.delete(nodeId);
+      if (handle === undefined) return;
+      // Another node was faster.
+      if (this.#isOver || this.#found !== undefined) await handle.close();
+      else this.#found = { nodeId, handle };
+    } catch (error) {
+      if (!isSilence(error)) {
+        this.#silent.delete(nodeId);
+        this.#failures.push(error);
+      }
+      throw error;
+    }
+  }
+
+  /** The copy that was found. Without one, fails as the nodes did, or if too many of them are silent. */
+  end(): ReplicatedHandleParts['first'] | undefined {
+    this.#isOver = true;
+    if (this.#found !== undefined) return this.#found;
+    if (this.#failures.length > 0) throw this.#failures[0];
+    refuseToGuess(this.#parts.map, this.#hash, [...this.#silent]);
+    return undefined;
+  }
+}

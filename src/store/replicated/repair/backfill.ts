@@ -1,0 +1,246 @@
+// Backfills this node's copy of a partition: it fetches what it lacks, and drops what was deleted while it was away (`gone-blobs.ts`).
+// A blob that others keep for its own sake, and this node only as a part, it keeps like them from now on.
+//
+// A blob that too few replicas have and that was not deleted is replicated again: the replicas that lack it are marked as stale, and
+// fetch it. They cannot fetch from a node that is still joining, so that node sends them what only it has.
+
+import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { type Random, uniqueName } from '../../../base/random.js';
+import type { GroupNotes } from '../key-records/partition-key-records.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { majority } from '../placement/placement.js';
+import type { BehindRows } from '../placement/stale-marks.js';
+import { isCurrent, readStates } from '../quorum/replica-survey.js';
+import type { OwnStore, Recording } from '../replica/local-replica.js';
+import { compareGroup, type HeldBlob } from './compare-partition.js';
+import { type CopyBlobsParts, copyBlobs } from './copy-blobs.js';
+import { findGone, type GoneBlobs, type GoneBlobsParts } from './deleted-blobs.js';
+import { type SendBlobsParts, sendBlobs } from './send-blobs.js';
+
+export interface MoveProgress {
+  /** Blobs that were looked at. */
+  readonly examined: number;
+  /** Blobs that were copied, and the sum of their sizes. */
+  readonly copied: number;
+  readonly copiedBytes: number;
+  readonly deleted: number;
+}
+
+export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes: 0, deleted: 0 };
+
+export interface MoveParts extends CopyBlobsParts, SendBlobsParts, GoneBlobsParts {
+  readonly map: ClusterMap;
+  readonly nodes: CopyBlobsParts['nodes'];
+  readonly own: OwnStore;
+  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
+  readonly notes: Pick<GroupNotes, 'fill' | 'leave' | 'hasOwn'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Whether this node may have blobs from before it was decided where they lie, of which no other has heard. */
+  hasOldBlobs(): boolean;
+}
+
+/**
+ * Tells from time to time how far it is. Returns the revision from which on the metadata say that the group is whole, or undefined when the
+ * node has missed something meanwhile, and has to begin again. `unavailable` when a node that is needed does not answer.
+ */
+export async function* fillGroup(
+  parts: MoveParts,
+  group: number,
+  signal?: AbortSignal,
+): AsyncGenerator<MoveProgress, number | undefined> {
+  const { map, own, behind, random } = parts;
+  const { self } = map;
+  const isJoining = map.placement.groups[group]!.joining.includes(self);
+  // Also a node that joins must hear of what it misses from now on.
+  const isPartial = isJoining || map.isBehind(self, group);
+  const sources = findSources(map, group);
+  const witnesses = findWitnesses(map, group, sources);
+  const fillName = uniqueName(random);
+  if (isPartial) await behind.fillBegins({ nodeId: self, group }, fillName);
+  const recording = own.record(group);
+  try {
+    // Whoever has not heard yet that this node joins sends it nothing, and does not note that it has missed something.
+    if (isJoining) await unlessCanceled(parts.writesSettled([]), signal);
+    if (witnesses !== undefined && !(await readStates(parts, group, witnesses)).some(isCurrent))
+      throw tooFewSources(group);
+    const awaited = yield* fetchAndDelete(parts, group, { sources, recording, isPartial, isJoining }, signal);
+    await parts.notes.fill(group, sources, signal);
+    if (awaited !== undefined) throw awaited;
+  } finally {
+    recording.stop();
+  }
+  if (!isPartial) return map.revision;
+  // Who has become a replica meanwhile was not asked, and may be needed to tell what was deleted.
+  const isAnyNew = findSources(map, group).some((nodeId) => !sources.includes(nodeId));
+  return isAnyNew ? undefined : behind.fillEnds({ nodeId: self, group }, fillName, isJoining);
+}
+
+/** The other nodes that can be asked what the partition has. */
+function findSources(map: ClusterMap, group: number): readonly string[] {
+  const { replicas, leaving } = map.placement.groups[group]!;
+  return [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
+}
+
+/** Whether every write quorum includes this node or one of the sources. */
+function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): boolean {
+  const { replicas } = map.placement.groups[group]!;
+  return replicas.filter((nodeId) => nodeId !== map.self && !sources.includes(nodeId)).length < majority({ replicas });
+}
+
+/**
+ * Without a quorum, one current replica is enough, since it has every acknowledged write. Returns the candidates, or undefined if there
+ * is a quorum. `unavailable` if there is neither.
+ */
+function findWitnesses(map: ClusterMap, group: number, sources: readonly string[]): readonly string[] | undefined {
+  if (hasQuorum(map, group, sources)) return undefined;
+  const { replicas } = map.placement.groups[group]!;
+  const isRead = (nodeId: string) => nodeId === map.self || sources.includes(nodeId);
+  const witnesses = replicas.filter((nodeId) => isRead(nodeId) && !map.isBehind(nodeId, group));
+  if (witnesses.length === 0) throw tooFewSources(group);
+  return witnesses;
+}
+
+function tooFewSources(group: number): CairnError {
+  return new CairnError('unavailable', `too few replicas of partition ${group} are online to know what it has`);
+}
+
+interface Fill {
+  readonly sources: readonly string[];
+  readonly recording: Recording;
+  /** Whether this node may lack blobs of the group, or have some that were deleted. */
+  readonly isPartial: boolean;
+  readonly isJoining: boolean;
+}
+
+/** Returns the reason if it had to leave blobs undecided. */
+async function* fetchAndDelete(
+  parts: MoveParts,
+  group: number,
+  { sources, recording, isPartial, isJoining }: Fill,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<MoveProgress, CairnError | undefined> {
+  const { map, own } = parts;
+  const { self, placement } = map;
+  const stores = new Map<string, Pick<BlobStore, 'list'>>([[self, own]]);
+  for (const nodeId of sources) {
+    stores.set(nodeId, { list: (options) => parts.nodes.ask(nodeId, (store) => store.list(options)) });
+  }
+  let progress = nothingMoved;
+  let awaited: CairnError | undefined;
+  for await (const window of compareGroup(placement, group, stores)) {
+    refuseWhenCanceled(signal);
+    const found = await unlessCanceled(findGone(parts, group, window, [...stores.keys()]), signal);
+    const isGone = ({ digest }: HeldBlob) => found.gone.has(hashKey(digest.hash));
+    const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
+    awaited ??= [...found.undecided.values()][0];
+    const here = window.filter(({ holders }) => holders.includes(self));
+    const kept = await findKept(parts, window, sources);
+    const copied = await copyBlobs(
+      // What a replica lacks is a repair, which no rate limits.
+      isJoining ? parts : { ...parts, pace: async () => {} },
+      window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
+      { recording, kept },
+      signal,
+    );
+    const staying = here.filter((blob) => !isGone(blob));
+    await keepAll(
+      parts,
+      staying.filter(({ digest }) => kept.has(hashKey(digest.hash))),
+    );
+    const gone = here.filter(isGone).map(({ digest }) => digest.hash);
+    // A deletion in the cluster says nothing about the blobs that a newcomer has brought.
+    const areBrought = isJoining && parts.hasOldBlobs();
+    if (areBrought) await sendBlobs(parts, [...gone, ...(await findKeptHere(parts, staying, kept))], signal);
+    await replicateAgain(parts, group, { window, found, isJoining, sources }, signal);
+    const mayDrop = !areBrought && (isPartial || map.recordsDeletions);
+    const deleted = mayDrop && gone.length > 0 ? await own.drop(gone, recording) : 0;
+    progress = {
+      examined: progress.examined + window.length,
+      copied: progress.copied + copied.length,
+      copiedBytes: progress.copiedBytes + copied.reduce((sum, { size }) => sum + size, 0),
+      deleted: progress.deleted + deleted,
+    };
+    yield progress;
+  }
+  return awaited;
+}
+
+interface Compared extends Pick<Fill, 'isJoining' | 'sources'> {
+  readonly window: readonly HeldBlob[];
+  readonly found: GoneBlobs;
+}
+
+/** Has the other replicas get the blobs that too few of them have. */
+async function replicateAgain(
+  parts: MoveParts,
+  group: number,
+  { window, found: { underReplicated }, isJoining, sources }: Compared,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const { map, behind } = parts;
+  const sent: BlobHash[] = [];
+  const lackers = new Set<string>();
+  for (const { digest, holders } of underReplicated.size === 0 ? [] : window) {
+    const lacking = underReplicated.get(hashKey(digest.hash));
+    if (lacking === undefined) continue;
+    if (isJoining && holders.every((nodeId) => nodeId === map.self)) sent.push(digest.hash);
+    else for (const nodeId of lacking) if (nodeId !== map.self) lackers.add(nodeId);
+  }
+  // Where too few replicas are left to do without a current one, it stays current, and this node has the blob.
+  if (hasQuorum(map, group, sources)) {
+    await behind.note(() => [...lackers].map((nodeId) => ({ nodeId, group })));
+  }
+  const { replicas } = map.placement.groups[group]!;
+  if (replicas.filter((nodeId) => sources.includes(nodeId)).length >= majority({ replicas })) {
+    await sendBlobs(parts, sent, signal);
+  }
+}
+
+/** The `hashKey` of each blob that one of these nodes keeps for its own sake. */
+async function findKept(
+  { nodes }: Pick<MoveParts, 'nodes'>,
+  blobs: readonly HeldBlob[],
+  nodeIds: readonly string[],
+): Promise<ReadonlySet<string>> {
+  const kept = new Set<string>();
+  await Promise.all(
+    nodeIds.map(async (nodeId) => {
+      const hashes = blobs.filter(({ holders }) => holders.includes(nodeId)).map(({ digest }) => digest.hash);
+      if (hashes.length === 0) return;
+      const stats = await nodes.ask(nodeId, (store) => store.stat(hashes, { kept: true }));
+      for (const [at, hash] of hashes.entries()) if (stats[at] !== undefined) kept.add(hashKey(hash));
+    }),
+  );
+  return kept;
+}
+
+/** Those that this node keeps for their own sake, and no other does: they would go with what they are parts of. */
+async function findKeptHere(
+  { own }: MoveParts,
+  blobs: readonly HeldBlob[],
+  kept: ReadonlySet<string>,
+): Promise<BlobHash[]> {
+  const hashes = blobs.map(({ digest }) => digest.hash).filter((hash) => !kept.has(hashKey(hash)));
+  const stats = await own.stat(hashes, { kept: true });
+  return hashes.filter((_, at) => stats[at] !== undefined);
+}
+
+/** Stores blobs for their own sake that this node has as parts. */
+async function keepAll({ own }: MoveParts, blobs: readonly HeldBlob[]): Promise<void> {
+  if (blobs.length === 0) return;
+  const stats = await own.stat(
+    blobs.map(({ digest }) => digest.hash),
+    { kept: true },
+  );
+  for (const [at, { digest }] of blobs.entries()) {
+    const handle = stats[at] === undefined ? await own.open(digest.hash) : undefined;
+    if (handle === undefined) continue;
+    await own.writeCopy(blobPieces(handle), { expect: digest }).finally(() => handle.close());
+  }
+}

@@ -1,0 +1,47 @@
+// Compares what several nodes have of a group, a window of hashes at a time.
+
+import type { BlobStore } from '../../../base/blob-store.js';
+import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import { lastBefore, type Placement } from '../placement/placement.js';
+
+export interface HeldBlob {
+  readonly digest: Digest;
+  /** Names of the nodes that have it. */
+  readonly holders: readonly string[];
+}
+
+/** Yields all blobs of the group that any of the stores has, in windows, in order. Fails if one of the stores does. */
+export async function* compareGroup(
+  placement: Pick<Placement, 'bits'>,
+  group: number,
+  stores: ReadonlyMap<string, Pick<BlobStore, 'list'>>,
+): AsyncGenerator<readonly HeldBlob[]> {
+  const last = group + 1 < 2 ** placement.bits ? lastBefore(placement, group + 1) : undefined;
+  const limit = limits.comparedAtOnceCountMax;
+  const isBehind = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
+  for (let after = lastBefore(placement, group); ; ) {
+    const lists = await Promise.all(
+      [...stores].map(async ([nodeId, store]) => ({ nodeId, digests: await store.list({ after, limit }) })),
+    );
+    // A full list says nothing of what comes after it.
+    let end = last;
+    for (const { digests } of lists) {
+      const final = digests.at(-1)?.hash;
+      if (digests.length === limit && final !== undefined && !(end && isBehind(final, end))) end = final;
+    }
+    const held = new Map<string, { readonly digest: Digest; readonly holders: string[] }>();
+    for (const { nodeId, digests } of lists) {
+      for (const digest of digests) {
+        if (isBehind(digest.hash, end)) break;
+        const key = hashKey(digest.hash);
+        const known = held.get(key);
+        if (known === undefined) held.set(key, { digest, holders: [nodeId] });
+        else known.holders.push(nodeId);
+      }
+    }
+    yield [...held.values()];
+    if (end === last) return;
+    after = end;
+  }
+}

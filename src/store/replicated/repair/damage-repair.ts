@@ -1,0 +1,73 @@
+// Repairs the copies that this node's store knows to be damaged, whether a scrub, a read or the last start has found them: each is
+// written again from a good replica. A copy that no replica can repair yet is tried again, less and less often. A
+// damaged copy that the node should not have any more is dropped, which no backfill or hand-off does, since no list shows it.
+
+import { backoff } from '../../../base/async/backoff.js';
+import type { ListOptions } from '../../../base/blob-store.js';
+import { type Clock, sleep } from '../../../base/clock.js';
+import type { BlobHash, Digest } from '../../../base/digest.js';
+import { limits } from '../../../base/limits.js';
+import type { Random } from '../../../base/random.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupAt } from '../quorum/replica-set.js';
+import { findDeleted, type StaleCopiesParts } from '../read/hide-deleted.js';
+import type { OwnStore } from '../replica/local-replica.js';
+import { type MendCopiesParts, mendCopies } from './repair-blob.js';
+
+export interface DamagedCopies {
+  readonly damagedCount: number;
+  /** In order of hash. */
+  listDamaged(options: ListOptions): Promise<Digest[]>;
+}
+
+export interface DamageRepairParts extends Pick<StaleCopiesParts, 'nodes' | 'tombstones'> {
+  readonly map: ClusterMap;
+  readonly behind: MendCopiesParts['behind'] & StaleCopiesParts['behind'];
+  readonly own: Pick<OwnStore, 'record' | 'drop'>;
+  readonly store: DamagedCopies;
+  readonly clock: Pick<Clock, 'after' | 'monotonic'>;
+  readonly random: Random;
+  onFailed(error: unknown): void;
+}
+
+/** Runs until the signal is raised. Never rejects. */
+export async function repairDamage(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
+  const { map, store, clock, random } = parts;
+  let left = { count: 0, failuresCount: 0, retryAt: 0 };
+  while (!signal.aborted) {
+    const { damagedCount } = store;
+    const isDue = damagedCount > left.count || (damagedCount > 0 && clock.monotonic() >= left.retryAt);
+    if (isDue && map.isCurrent) {
+      await repairAll(parts, signal).catch((error: unknown) => signal.aborted || parts.onFailed(error));
+      const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
+      const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
+      left = { count: store.damagedCount, failuresCount, retryAt };
+    }
+    left.count = Math.min(left.count, store.damagedCount);
+    await sleep(clock, limits.damageCheckMilliseconds, signal);
+  }
+}
+
+async function repairAll(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
+  const limit = limits.comparedAtOnceCountMax;
+  for (let after: BlobHash | undefined; ; ) {
+    const damaged = await parts.store.listDamaged({ after, limit });
+    for (const { hash } of damaged) await repairOne(parts, hash, signal);
+    if (damaged.length < limit) return;
+    after = damaged.at(-1)?.hash;
+  }
+}
+
+async function repairOne(parts: DamageRepairParts, hash: BlobHash, signal: AbortSignal): Promise<void> {
+  const { map, own } = parts;
+  const recording = own.record(groupAt(map, hash).index);
+  try {
+    const isDeleted = map.recordsDeletions && (await findDeleted(parts, [hash])).size > 0;
+    const isWhole = !isDeleted && (await mendCopies(parts, hash, signal)).isWhole;
+    const { replicas, joining } = groupAt(map, hash).group;
+    const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
+    if (isDeleted || isHandedOff) await own.drop([hash], recording);
+  } finally {
+    recording.stop();
+  }
+}

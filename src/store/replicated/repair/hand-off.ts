@@ -1,0 +1,68 @@
+// Lets a group go that other nodes keep from now on. This node deletes a blob only when a majority of the group's replicas has it, and
+// sends it there before if need be. Blobs from before the node belonged to a cluster come to their places in the same way.
+
+import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
+import { hashKey } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { majority } from '../placement/placement.js';
+import { type MoveParts, type MoveProgress, nothingMoved } from './backfill.js';
+import { compareGroup } from './compare-partition.js';
+import { findGone } from './deleted-blobs.js';
+import { sendBlobs } from './send-blobs.js';
+
+/** Tells from time to time how far it is; at the end this node has nothing of the group. Fails as the other nodes do. */
+export async function* leaveGroup(parts: MoveParts, group: number, signal?: AbortSignal): AsyncGenerator<MoveProgress> {
+  const { map, nodes, own } = parts;
+  const { self, placement } = map;
+  const { replicas } = placement.groups[group]!;
+  // From now on this node takes nothing new of the group.
+  await own.writesSettled(group);
+  // What was deleted while this node was away stays deleted. But others lack its blobs from before because they never had them.
+  const hasMissedDeletions = map.isBehind(self, group) && !parts.hasOldBlobs();
+  const others = replicas.filter((nodeId) => map.isUp(nodeId));
+  if (others.length < majority({ replicas })) {
+    throw new CairnError('unavailable', `too few nodes of group ${group} are up to leave it to them`);
+  }
+  await parts.notes.leave(group, signal);
+  let progress = nothingMoved;
+  for await (const window of compareGroup(placement, group, new Map([[self, own]]))) {
+    refuseWhenCanceled(signal);
+    const hashes = window.map(({ digest }) => digest.hash);
+    // What this node keeps for its own sake is not safe as a part of something.
+    const kept = await own.stat(hashes, { kept: true });
+    const answers = await Promise.all(
+      others.map(async (nodeId) => ({
+        nodeId,
+        stats: hashes.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes)),
+        keptThere: kept.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { kept: true })),
+      })),
+    );
+    const held = window.map(({ digest }, at) => ({
+      digest,
+      holders: answers
+        .filter(({ stats, keptThere }) => (kept[at] === undefined ? stats : keptThere)[at] !== undefined)
+        .map(({ nodeId }) => nodeId),
+    }));
+    const few = held.filter(({ holders }) => holders.length < majority({ replicas }));
+    const found = hasMissedDeletions ? await unlessCanceled(findGone(parts, group, few, others), signal) : undefined;
+    const [awaited] = found?.undecided.values() ?? [];
+    if (awaited !== undefined) throw awaited;
+    const sent = few.map(({ digest }) => digest).filter(({ hash }) => !found?.gone.has(hashKey(hash)));
+    await sendBlobs(
+      parts,
+      sent.map(({ hash }) => hash),
+      signal,
+    );
+    for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
+      await own.delete(hashes.slice(at, at + limits.batchItemsCountMax));
+    }
+    progress = {
+      examined: progress.examined + window.length,
+      copied: progress.copied + sent.length,
+      copiedBytes: progress.copiedBytes + sent.reduce((sum, { size }) => sum + size, 0),
+      deleted: progress.deleted + window.length,
+    };
+    yield progress;
+  }
+}

@@ -1,0 +1,78 @@
+// Makes the copies of one blob whole: reads all that there are, and gives every node that should have one and has none, or a damaged
+// one, the bytes of another.
+
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { type ChunkCondition, isWholeIn } from '../../../cluster/recovery.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf } from '../placement/placement.js';
+import type { BehindRows } from '../placement/stale-marks.js';
+import { isSilence, type NodeStores } from '../quorum/node-stores.js';
+import { openCopy } from '../read/open-replica.js';
+
+export interface MendCopiesParts {
+  readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;
+  readonly nodes: Pick<NodeStores, 'ask'>;
+  readonly behind: Pick<BehindRows, 'note'>;
+}
+
+/** A node that cannot be written to is noted as behind, and fetches the blob when it can. */
+export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
+  const { map, nodes, behind } = parts;
+  const group = groupOf(map.placement, hash);
+  const { replicas, joining, leaving } = map.placement.groups[group]!;
+  const whole: string[] = [];
+  const standalone = new Set<string>();
+  const lacking: string[] = [];
+  const look = async (nodeId: string) => {
+    try {
+      const isWhole = await nodes.ask(nodeId, (store) => isWholeIn(store, hash, signal));
+      const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { kept: true })) : [];
+      if (kept !== undefined) standalone.add(nodeId);
+      (isWhole ? whole : lacking).push(nodeId);
+    } catch (error) {
+      refuseWhenCanceled(signal);
+      if (!isSilence(error)) lacking.push(nodeId);
+    }
+  };
+  await Promise.all([...replicas, ...joining, ...leaving].map(look));
+  // A replica that has missed a standalone write may have the blob as a part. Copies of that one could be collected.
+  const isPart = (nodeId: string) => Number(!standalone.has(nodeId));
+  const [source] = whole.sort((a, b) => isPart(a) - isPart(b) || map.distance(a) - map.distance(b));
+  if (source === undefined) return { isWhole: false, mendedCopies: 0 };
+  const wanting = lacking.filter((nodeId) => !leaving.includes(nodeId));
+  const mended: string[] = [];
+  for (const nodeId of wanting.filter((each) => map.takesWrites(each))) {
+    if (await copyTo(parts, nodeId, source, hash, signal)) mended.push(nodeId);
+  }
+  const missed = wanting.filter((nodeId) => !mended.includes(nodeId));
+  await behind.note(() => missed.map((nodeId) => ({ nodeId, group })));
+  return { isWhole: true, mendedCopies: mended.length };
+}
+
+async function copyTo(
+  { nodes }: MendCopiesParts,
+  nodeId: string,
+  source: string,
+  hash: BlobHash,
+  signal: AbortSignal,
+): Promise<boolean> {
+  try {
+    const copy = await nodes.ask(source, (store) => openCopy(store, hash));
+    if (copy === undefined) return false;
+    const { handle, part } = copy;
+    try {
+      await nodes.ask(nodeId, (store) => store.write(blobPieces(handle), { expect: handle.digest, part, signal }));
+    } finally {
+      await handle.close();
+    }
+    // Somebody may have deleted it everywhere while it was on its way.
+    const [left] = await nodes.ask(source, (store) => store.stat([hash]));
+    if (left === undefined) await nodes.ask(nodeId, (store) => store.delete([hash]));
+    return left !== undefined;
+  } catch {
+    refuseWhenCanceled(signal);
+    return false;
+  }
+}

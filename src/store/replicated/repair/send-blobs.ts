@@ -1,0 +1,53 @@
+// Sends blobs that this node has to where they belong.
+
+import { allDone } from '../../../base/async/all-done.js';
+import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import type { Places } from '../../../base/async/semaphore.js';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { openCopy } from '../read/open-replica.js';
+
+export interface SendBlobsParts {
+  /** This node's own store. */
+  readonly own: Pick<BlobStore, 'stat' | 'open'>;
+  /** The store of the whole cluster. */
+  readonly replicated: Pick<BlobStore, 'write'>;
+  /** As `CopyBlobsParts.places`. */
+  readonly places: Places;
+}
+
+/** Resolves when a majority of each blob's replicas has it, or when it is here no more. */
+export async function sendBlobs(
+  parts: SendBlobsParts,
+  hashes: readonly BlobHash[],
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  let hasFailed = false;
+  const send = async (hash: BlobHash) => {
+    refuseWhenCanceled(signal);
+    if (hasFailed) return;
+    try {
+      await sendBlob(parts, hash, signal);
+    } catch (error) {
+      hasFailed = true;
+      throw error;
+    }
+  };
+  await allDone<unknown[]>(hashes.map((hash) => parts.places.run(() => send(hash))));
+}
+
+async function sendBlob(
+  { own, replicated }: SendBlobsParts,
+  hash: BlobHash,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const copy = await openCopy(own, hash);
+  if (copy === undefined) return;
+  const { handle, part } = copy;
+  try {
+    await replicated.write(blobPieces(handle), { expect: handle.digest, part, signal });
+  } finally {
+    await handle.close();
+  }
+}

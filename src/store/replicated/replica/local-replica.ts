@@ -1,0 +1,320 @@
+// This node's own store, as all nodes of the cluster use it, this one included. It takes blobs only of groups that the node keeps: who
+// sends it others has an old placement, and must learn the new one. Work that compares this store with others can record what is
+// written and deleted meanwhile. Blobs that are to be deleted everywhere are first condemned: see `sweeps.ts`.
+
+import { untilTrue } from '../../../base/async/until-true.js';
+import type {
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  NamedBlob,
+  StatOptions,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import type { DeletionCause } from '../../../base/deletion-cause.js';
+import { type BlobHash, hashKey } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { ForwardingStore } from '../../../base/forwarding-store.js';
+import { limits } from '../../../base/limits.js';
+import type { ClusterMap } from '../placement/cluster-map.js';
+import { groupOf } from '../placement/placement.js';
+import { writeAdmitted } from '../quorum/deferred-blobs.js';
+import { ChangesUnderWay } from '../quorum/in-flight-changes.js';
+import type { SweptBlobs, SweptNode } from './delete-participant.js';
+import { CondemnedBlobs, type CondemnedBlobsOptions } from './pending-deletes.js';
+
+/** What has happened to the blobs of a group since the recording began, by `hashKey`. */
+export interface Recording {
+  readonly written: ReadonlySet<string>;
+  readonly deleted: ReadonlySet<string>;
+  stop(): void;
+}
+
+interface OpenRecording {
+  readonly group: number;
+  readonly written: Set<string>;
+  readonly deleted: Set<string>;
+}
+
+export interface OwnStoreParts {
+  readonly store: BlobStore;
+  readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
+  readonly clock: Pick<Clock, 'after'>;
+  /** See `CondemnedBlobsOptions`. */
+  readonly onSweepLost: CondemnedBlobsOptions['onLost'];
+  /** Undefined where blobs stay until they are deleted. */
+  readonly promises?: KeptPromises | undefined;
+  /** See `CondemnedBlobsOptions`. */
+  readonly sweepsCount?: CondemnedBlobsOptions['count'];
+}
+
+/** What a cache has promised to those who rely on its blobs. */
+export interface KeptPromises {
+  give(hashes: readonly BlobHash[]): void;
+  /** Seconds since the last promise of the blob has ended; below 0 while it runs. */
+  secondsSince(hash: BlobHash): number;
+}
+
+/** A write that another thread does. */
+export interface BegunWrite {
+  /** Indexes of the blobs that it may write. */
+  readonly admitted: readonly number[];
+  end(written?: readonly BlobHash[]): void;
+}
+
+/** Blobs that are being deleted, by `hashKey`. */
+interface Deletion {
+  readonly blobs: ReadonlySet<string>;
+  readonly ended: Promise<void>;
+}
+
+export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condemn' | 'endSweep'> {
+  readonly #map: OwnStoreParts['map'];
+  readonly #clock: Pick<Clock, 'after'>;
+  readonly #recordings = new Set<OpenRecording>();
+  readonly #writes = new ChangesUnderWay();
+  /** Who writes one of their blobs waits for them. */
+  readonly #deletions = new Set<Deletion>();
+  readonly #condemned: CondemnedBlobs;
+  readonly #promises: KeptPromises | undefined;
+  #changesCount = 0;
+
+  constructor({ store, map, clock, onSweepLost, promises, sweepsCount }: OwnStoreParts) {
+    super(store);
+    this.#promises = promises;
+    this.#condemned = new CondemnedBlobs({ clock, onLost: onSweepLost, count: sweepsCount });
+    this.#map = map;
+    this.#clock = clock;
+  }
+
+  /** Grows after every write and every deletion. */
+  get changesCount(): number {
+    return this.#changesCount;
+  }
+
+  record(group: number): Recording {
+    const recording: OpenRecording = { group, written: new Set(), deleted: new Set() };
+    this.#recordings.add(recording);
+    return { ...recording, stop: () => void this.#recordings.delete(recording) };
+  }
+
+  /** Whether something of the group is being written that was announced. */
+  isWritten(group: number): boolean {
+    return this.#writes.blobs.some((blob) => groupOf(this.#map.placement, blob) === group);
+  }
+
+  /** Resolves when such writes have ended that are under way. */
+  async writesSettled(group: number): Promise<void> {
+    await this.#writes.settled((blob) => groupOf(this.#map.placement, blob) === group);
+  }
+
+  /** Stores a blob that another node has, in silence. */
+  writeCopy(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
+    return this.#counted(this.store.write(source, options));
+  }
+
+  /** The same for many small ones. */
+  writeCopies(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
+    return this.#counted(this.store.writeMany(blobs, options));
+  }
+
+  #counted<T>(change: Promise<T>): Promise<T> {
+    return change.finally(() => this.#changesCount++);
+  }
+
+  /** Deletes blobs, except those that were written since the recording began: their writers count on this copy. */
+  async drop(hashes: readonly BlobHash[], { written }: Pick<Recording, 'written'>): Promise<number> {
+    return this.#whileWritersWait(hashes, async (blobs) => {
+      await this.#writes.settled((blob) => blobs.has(hashKey(blob)));
+      const left = hashes.filter((hash) => !written.has(hashKey(hash)));
+      if (left.length > 0) await this.#counted(this.store.delete(left));
+      return left.length;
+    });
+  }
+
+  async #whileWritersWait<T>(
+    hashes: readonly BlobHash[],
+    work: (blobs: ReadonlySet<string>) => Promise<T>,
+  ): Promise<T> {
+    let end = () => {};
+    const ended = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    const deletion = { blobs: new Set(hashes.map(hashKey)), ended };
+    this.#deletions.add(deletion);
+    try {
+      return await work(deletion.blobs);
+    } finally {
+      this.#deletions.delete(deletion);
+      end();
+    }
+  }
+
+  async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
+    if (this.#condemned.isFull) return [...blobs];
+    this.#condemned.begin(sweep, cause);
+    const [stats, kept] = await Promise.all([this.store.stat(blobs), this.store.stat(blobs, { kept: true })]).catch(
+      (error: unknown) => {
+        this.#condemned.end(sweep);
+        throw error;
+      },
+    );
+    const written = this.#writtenNow();
+    const staying = blobs.filter((blob, at) => {
+      // Whoever stores the blob at this moment does so after its deletion.
+      if (cause === 'ordered') return false;
+      if (written.has(hashKey(blob)) || this.#condemned.has(blob)) return true;
+      if (cause === 'unneeded') return kept[at] !== undefined;
+      const isPart = stats[at] !== undefined && kept[at] === undefined;
+      return isPart || this.#promises === undefined || this.#promises.secondsSince(blob) < cause.unusedSeconds;
+    });
+    const going = blobs.filter((blob) => !staying.includes(blob));
+    if (going.length > 0) this.#condemned.condemn(sweep, going);
+    else this.#condemned.end(sweep);
+    return staying;
+  }
+
+  async endSweep(sweep: string, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+    const cause = this.#condemned.causeOf(sweep);
+    const written = cause === 'ordered' ? new Set() : this.#writtenNow();
+    const going = this.#condemned.left(sweep, unneeded).filter((blob) => !written.has(hashKey(blob)));
+    const partsOnly = cause === 'unneeded' || undefined;
+    try {
+      const wasThere =
+        going.length === 0 ? [] : await this.#whileWritersWait(going, () => this.delete(going, { partsOnly }));
+      return {
+        deleted: going.filter((_, at) => wasThere[at]),
+        spared: unneeded.filter((blob) => !going.includes(blob)),
+      };
+    } finally {
+      this.#condemned.end(sweep);
+    }
+  }
+
+  #writtenNow(): ReadonlySet<string> {
+    return new Set(this.#writes.blobs.map(hashKey));
+  }
+
+  override async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+    // A promise comes before the look, so that who deletes sees either that, or that nobody was told of the blob.
+    if (options?.reliedOn) this.#promises?.give(hashes);
+    if (!options?.held && !options?.reliedOn) return super.stat(hashes, options);
+    await this.#condemned.decided(hashes);
+    const stats = await super.stat(hashes, options);
+    return stats.map((stat, at) => (this.#condemned.has(hashes[at]!) ? undefined : stat));
+  }
+
+  /**
+   * For a write that another thread does. Resolves when it may begin, with what it may write, and a function that must be called in the
+   * end: with what was written, or without if it failed. `blobs` is undefined for a blob whose name is not known yet. Fails as `write`
+   * does.
+   */
+  async beginWrite(blobs: readonly BlobHash[] | undefined): Promise<BegunWrite> {
+    if (blobs === undefined) return { admitted: [0], end: (written = []) => this.#stored(written) };
+    return new Promise((resolve, reject) => {
+      const write = (admitted: readonly number[]) =>
+        new Promise<void>((succeed, fail) => {
+          const end = (written?: readonly BlobHash[]) =>
+            written === undefined ? fail(new Error('the write has failed')) : succeed();
+          resolve({ admitted, end });
+        });
+      // Once it has begun, a failure is the other thread's to tell.
+      this.#admit(blobs, write).catch(reject);
+    });
+  }
+
+  override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    const { expect } = options;
+    if (expect?.size !== undefined) return this.#admit([expect.hash], () => super.write(source, options));
+    // A blob whose digest is not wholly known came to this node first, which sends it to where it belongs. That may take hours, and
+    // nobody waits for it.
+    const written = await super.write(source, options);
+    this.#stored([written.digest.hash]);
+    return written;
+  }
+
+  override async writeMany(
+    blobs: readonly NamedBlob[],
+    options?: WriteManyOptions,
+  ): Promise<(WriteResult | CairnError)[]> {
+    const hashes = blobs.map(({ digest }) => digest.hash);
+    return this.#admit(hashes, (admitted) => writeAdmitted(blobs, admitted, (some) => super.writeMany(some, options)));
+  }
+
+  override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    // Before the deletion, so that whoever looks afterwards cannot miss it.
+    this.#note(hashes, 'deleted', 'written');
+    return this.#counted(super.delete(hashes, options));
+  }
+
+  /** Others see these blobs from now on. */
+  #stored(hashes: readonly BlobHash[]): void {
+    this.#changesCount++;
+    this.#condemned.spare(hashes);
+    this.#note(hashes, 'written', 'deleted');
+  }
+
+  #note(hashes: readonly BlobHash[], what: 'written' | 'deleted', opposite: 'written' | 'deleted'): void {
+    if (this.#recordings.size === 0) return;
+    for (const hash of hashes) {
+      const group = groupOf(this.#map.placement, hash);
+      for (const recording of this.#recordings) {
+        if (recording.group !== group) continue;
+        recording[what].add(hashKey(hash));
+        recording[opposite].delete(hashKey(hash));
+      }
+    }
+  }
+
+  #keeps(hash: BlobHash): boolean {
+    const { self, placement } = this.#map;
+    const { replicas, joining } = placement.groups[groupOf(placement, hash)]!;
+    return replicas.includes(self) || joining.includes(self);
+  }
+
+  /**
+   * Begins to write those of the blobs that belong here and are not being deleted, by their indexes. Waits only until there is one: the
+   * others are put off. `conflict` if none belongs here.
+   */
+  async #admit<T>(hashes: readonly BlobHash[], write: (admitted: readonly number[]) => Promise<T>): Promise<T> {
+    const isWelcome = () => hashes.length === 0 || hashes.some((hash) => this.#keeps(hash));
+    const onChange = (listener: () => void) => this.#map.onChange(listener);
+    const isFree = (hash: BlobHash) => this.#keeps(hash) && this.#deletionOf(hash) === undefined;
+    for (;;) {
+      // The sender may know more than this node, which then hears of it soon.
+      if (!(await untilTrue(isWelcome, onChange, this.#clock, limits.placementLagMilliseconds))) {
+        throw new CairnError(
+          'conflict',
+          `${this.#map.self} does not keep these blobs: the sender has an old placement`,
+        );
+      }
+      const admitted = hashes.flatMap((hash, at) => (isFree(hash) ? [at] : []));
+      if (admitted.length > 0 || hashes.length === 0) return this.#begin(hashes, admitted, write);
+      await Promise.race(hashes.flatMap((hash) => this.#deletionOf(hash)?.ended ?? []));
+    }
+  }
+
+  #begin<T>(
+    hashes: readonly BlobHash[],
+    admitted: readonly number[],
+    write: (admitted: readonly number[]) => Promise<T>,
+  ): Promise<T> {
+    const some = admitted.length === hashes.length ? hashes : admitted.map((at) => hashes[at]!);
+    this.#condemned.spare(some);
+    const writing = write(admitted).then((result) => {
+      this.#stored(some);
+      return result;
+    });
+    return this.#writes.add(some, writing);
+  }
+
+  #deletionOf(hash: BlobHash): Deletion | undefined {
+    if (this.#deletions.size === 0) return undefined;
+    const key = hashKey(hash);
+    return [...this.#deletions].find(({ blobs }) => blobs.has(key));
+  }
+}

@@ -1,0 +1,168 @@
+// A `BlobStore` that keeps several copies of each blob on the nodes of a cluster. See `placement.ts` for where they lie.
+//   - A write is answered when a majority of the blob's replicas has it on disk. Each hashes what it receives.
+//     A writer may want more copies.
+//   - A replica that missed a write or a deletion is noted as behind before the answer, and fills what it lacks later.
+//   - For callers who rely on the answer a blob is present when a majority has it; others see it wherever it is.
+//   - A blob is absent only if no majority can be hidden among the nodes that did not answer; otherwise the call fails.
+// Every node's store, its own included, may be used by others at the same time.
+
+import { unlessCanceled } from '../../base/async/interruptible.js';
+import { untilTrue } from '../../base/async/until-true.js';
+import type {
+  BlobHandle,
+  BlobSource,
+  BlobStat,
+  BlobStore,
+  DeleteOptions,
+  ListOptions,
+  NamedBlob,
+  StatOptions,
+  StoreUsage,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { deleteCopies } from './delete/delete-replicas.js';
+import type { ClusterMap } from './placement/cluster-map.js';
+import type { BehindRows } from './placement/stale-marks.js';
+import { type CopyAttempt, gatherCopies } from './quorum/await-quorum.js';
+import { Hedges } from './quorum/hedges.js';
+import { ChangesUnderWay } from './quorum/in-flight-changes.js';
+import type { NodeStores } from './quorum/node-stores.js';
+import { readersOf } from './quorum/replica-set.js';
+import type { Tombstones } from './quorum/tombstones.js';
+import { resultAfter } from './quorum/write-outcome.js';
+import { findAnywhere, findOnMost } from './read/find-replicas.js';
+import { listGroups } from './read/list-partitions.js';
+import { openNearest } from './read/open-nearest.js';
+import { NodeWrites } from './write/node-writes.js';
+import { spreadBlob, writeBlob } from './write/write-blob.js';
+import { writeManyCopies } from './write/write-quorum.js';
+
+export interface ReplicatedStoreParts {
+  readonly map: ClusterMap;
+  readonly nodes: NodeStores;
+  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
+  readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
+  readonly clock: Clock;
+  /** As `WriteCopiesParts.freeBytes`. */
+  readonly freeBytes?: () => Promise<number>;
+}
+
+export class ReplicatedStore implements BlobStore {
+  /** What `settled` waits for. */
+  readonly changes = new ChangesUnderWay();
+  readonly #parts: ReplicatedStoreParts & {
+    readonly hedges: Hedges;
+    readonly changes: ChangesUnderWay;
+    readonly writes: NodeWrites;
+  };
+  /** What `close` waits for. */
+  readonly #underWay = new Set<Promise<unknown>>();
+  #isClosed = false;
+
+  constructor(parts: ReplicatedStoreParts) {
+    const { map, nodes, clock } = parts;
+    const writes = new NodeWrites(map.self, nodes);
+    this.#parts = { ...parts, hedges: new Hedges(clock), changes: this.changes, writes };
+  }
+
+  async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    this.#refuseWhenClosed();
+    const isReliedOn = options.kept || options.held || options.copiesMin;
+    return isReliedOn ? findOnMost(this.#parts, hashes, options) : findAnywhere(this.#parts, hashes);
+  }
+
+  async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    this.#refuseWhenClosed();
+    return openNearest(this.#parts, hash);
+  }
+
+  async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    return this.#tracked(writeBlob(this.#parts, source, options));
+  }
+
+  async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
+    this.#refuseWhenClosed();
+    return this.#tracked(writeManyCopies(this.#parts, blobs, options));
+  }
+
+  /** Takes a blob that was written to this node's own store alone to all that should have it. */
+  async spread(written: WriteResult, options: Pick<WriteOptions, 'part' | 'signal'> = {}): Promise<WriteResult> {
+    this.#refuseWhenClosed();
+    return resultAfter([written], await this.#tracked(spreadBlob(this.#parts, written, options)));
+  }
+
+  async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    this.#refuseWhenClosed();
+    return this.#tracked(deleteCopies(this.#parts, hashes, options));
+  }
+
+  async list(options: ListOptions): Promise<Digest[]> {
+    this.#refuseWhenClosed();
+    return listGroups(this.#parts, (group) => readersOf(this.#parts, group), options);
+  }
+
+  /** An estimate, when nodes are unequal or one does not answer. */
+  async usage(): Promise<StoreUsage> {
+    this.#refuseWhenClosed();
+    const { map, nodes, clock } = this.#parts;
+    const { groups } = map.placement;
+    const names = [...new Set(groups.flatMap(({ replicas }) => replicas))];
+    const attempts = names
+      .filter((nodeId) => map.isUp(nodeId))
+      .map((nodeId): CopyAttempt<StoreUsage> => {
+        const run = (stopped: AbortSignal) =>
+          nodes.ask(nodeId, (store) => unlessCanceled(store.usage(), stopped), stopped);
+        return { nodeId, run };
+      });
+    const { done } = await gatherCopies(attempts, (soFar) => (soFar.done.size > 0 ? 'enough' : 'open'), clock);
+    const usages = [...done.values()];
+    const copies = groups.reduce((sum, { replicas }) => sum + replicas.length, 0) / groups.length;
+    const share = usages.length === 0 ? 0 : names.length / usages.length / copies;
+    const sum = (of: (usage: StoreUsage) => number) => usages.reduce((total, usage) => total + of(usage), 0);
+    return {
+      blobs: Math.round(share * sum(({ blobs }) => blobs)),
+      bytes: Math.round(share * sum(({ bytes }) => bytes)),
+    };
+  }
+
+  /**
+   * Resolves when this store goes by that placement, or a later one, and the writes and deletions of these blobs have ended that are
+   * under way then. `unavailable` when it does not hear of the placement.
+   */
+  async settled(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
+    const { map, clock, changes } = this.#parts;
+    const isKnown = () => this.#isClosed || map.placementRevision >= placementRevision;
+    const onChange = (listener: () => void) => map.onChange(listener);
+    if (!(await untilTrue(isKnown, onChange, clock, limits.placementLagMilliseconds))) {
+      throw new CairnError('unavailable', `${map.self} has yet to hear where copies lie now`);
+    }
+    const meant = new Set(blobs.map(hashKey));
+    await changes.settled((blob) => meant.has(hashKey(blob)));
+  }
+
+  /** Waits for writes under way. The stores of the nodes stay open. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.allSettled([...this.#underWay]);
+  }
+
+  #refuseWhenClosed(): void {
+    if (this.#isClosed) throw new CairnError('unavailable', 'the store is closed');
+  }
+
+  async #tracked<T>(work: Promise<T>): Promise<T> {
+    this.#underWay.add(work);
+    try {
+      return await work;
+    } finally {
+      this.#underWay.delete(work);
+    }
+  }
+}

@@ -1,0 +1,67 @@
+// A node's own store, as its clients use it until other nodes have copies of the blobs, too. A write or a deletion that is under way when
+// that begins has passed the others by, so it is taken to them before it is answered.
+
+import { Places } from '../../base/async/semaphore.js';
+import type {
+  BlobSource,
+  BlobStore,
+  DeleteOptions,
+  NamedBlob,
+  WriteManyOptions,
+  WriteOptions,
+  WriteResult,
+} from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
+import { ForwardingStore } from '../../base/forwarding-store.js';
+import { limits } from '../../base/limits.js';
+import type { ReplicatedStore } from './replicated-store.js';
+
+export interface LoneStoreParts {
+  readonly store: BlobStore;
+  /** Whether other nodes have copies by now. */
+  readonly isReplicated: () => boolean;
+  readonly others: Pick<ReplicatedStore, 'spread' | 'delete'>;
+}
+
+export class LoneStore extends ForwardingStore {
+  readonly #isReplicated: () => boolean;
+  readonly #others: LoneStoreParts['others'];
+
+  constructor({ store, isReplicated, others }: LoneStoreParts) {
+    super(store);
+    this.#isReplicated = isReplicated;
+    this.#others = others;
+  }
+
+  override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
+    const written = await super.write(source, options);
+    const { part, signal } = options;
+    return this.#isReplicated() ? this.#others.spread(written, { part, signal }) : written;
+  }
+
+  override async writeMany(
+    blobs: readonly NamedBlob[],
+    options: WriteManyOptions = {},
+  ): Promise<(WriteResult | CairnError)[]> {
+    const results = await super.writeMany(blobs, options);
+    if (!this.#isReplicated()) return results;
+    const places = new Places(limits.copiesAtOnceCountMax);
+    const { part, signal } = options;
+    const spread = async (written: WriteResult) => {
+      try {
+        return await places.run(() => this.#others.spread(written, { part, signal }));
+      } catch (error) {
+        if (error instanceof CairnError) return error;
+        throw error;
+      }
+    };
+    return Promise.all(results.map((result) => (result instanceof CairnError ? result : spread(result))));
+  }
+
+  override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    const wereThere = await super.delete(hashes, options);
+    if (this.#isReplicated()) await this.#others.delete(hashes, options);
+    return wereThere;
+  }
+}

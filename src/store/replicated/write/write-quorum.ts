@@ -1,0 +1,195 @@
+// Has blobs written to all nodes that should have them. The answer comes when enough copies are durable, and after whoever missed the
+// write was noted as behind.
+
+import { untilTrue } from '../../../base/async/until-true.js';
+import { blobPieces } from '../../../base/blob-pieces.js';
+import type { BlobStore, NamedBlob, WriteManyOptions, WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import type { Clock } from '../../../base/clock.js';
+import type { BlobHash } from '../../../base/digest.js';
+import { CairnError } from '../../../base/errors.js';
+import { limits } from '../../../base/limits.js';
+import { refuseWhenCutOff } from '../placement/cluster-map.js';
+import { copiesNeeded, majority } from '../placement/placement.js';
+import type { BehindRows } from '../placement/stale-marks.js';
+import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
+import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
+import { noteMissed } from '../quorum/mark-stale.js';
+import { type GroupNodesParts, groupAt, wakeSpared, writersOf } from '../quorum/replica-set.js';
+import type { Tombstones } from '../quorum/tombstones.js';
+import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum/write-outcome.js';
+import type { NodeWrites } from './node-writes.js';
+
+export interface WriteCopiesParts extends GroupNodesParts {
+  readonly behind: Pick<BehindRows, 'note'>;
+  readonly tombstones: Pick<Tombstones, 'record'>;
+  readonly clock: Clock;
+  readonly changes: ChangesUnderWay;
+  readonly writes: NodeWrites;
+  /** Of this node's disk. Undefined for a store that has none. */
+  readonly freeBytes?: () => Promise<number>;
+}
+
+/** Writes one copy. */
+export type WriteCopy = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
+
+export interface WriteCopiesOptions extends Pick<WriteOptions, 'part' | 'signal' | 'copiesMin'> {
+  /** The source can be read once, so that a failure is final. */
+  readonly isLast?: boolean;
+}
+
+/** `writerFor` is told which nodes get the blob, before the first write begins. */
+export function writeCopies(
+  parts: WriteCopiesParts,
+  hash: BlobHash,
+  options: WriteCopiesOptions,
+  writerFor: (nodeIds: readonly string[]) => WriteCopy,
+): Promise<WriteResult> {
+  return parts.changes.add([hash], writeToAll(parts, hash, options, writerFor));
+}
+
+async function writeToAll(
+  parts: WriteCopiesParts,
+  hash: BlobHash,
+  options: WriteCopiesOptions,
+  writerFor: (nodeIds: readonly string[]) => WriteCopy,
+): Promise<WriteResult> {
+  const { map, nodes, clock } = parts;
+  const { signal, isLast } = options;
+  const { placementRevision } = map;
+  const { group } = groupAt(map, hash);
+  const needed = copiesNeeded(group, options);
+  const targets = writersOf(parts, group, needed);
+  const write = writerFor(targets);
+  const attempts = targets.map((nodeId): CopyAttempt<WriteResult> => {
+    const run = (stopped: AbortSignal) => nodes.ask(nodeId, (store) => write(store, stopped, nodeId), stopped);
+    return { nodeId, run };
+  });
+  const copies = await gatherCopies(attempts, (soFar) => verdictOn(group, needed, soFar), clock, signal);
+  const isEnough = verdictOn(group, needed, copies) === 'enough';
+  if (!isEnough && !isLast && (wakeSpared(parts, group, copies) || hasMoved(copies))) {
+    if (hasMoved(copies)) await nextPlacementAfter(parts, placementRevision);
+    return resultAfter(copies.done.values(), await writeToAll(parts, hash, { ...options, isLast: true }, writerFor));
+  }
+  // Also where more were wanted: whoever wants fewer finds this blob, and relies on it.
+  if (verdictOn(group, majority(group), copies) === 'enough') {
+    refuseWhenCutOff(map);
+    const [isOnMost] = await noteMissed(parts, [{ hash, done: copies.done }]);
+    if (!isOnMost) {
+      const result = await writeToAll(parts, hash, options, () => copyFrom(parts, copies.done, options));
+      return resultAfter(copies.done.values(), result);
+    }
+  }
+  if (!isEnough) throw failureOf(copies.failed, signal);
+  return resultOf(group, copies.done);
+}
+
+/** For nodes that keep the blob since others have it, whose source may be at its end. */
+function copyFrom(
+  { nodes }: WriteCopiesParts,
+  done: ReadonlyMap<string, WriteResult>,
+  { part }: WriteCopiesOptions,
+): WriteCopy {
+  const [[holder, { digest }]] = [...done] as [[string, WriteResult]];
+  return async (store, stopped, nodeId) => {
+    const written = done.get(nodeId);
+    if (written !== undefined && (await store.stat([digest.hash]))[0] !== undefined) return written;
+    const handle = await nodes.ask(holder, (theirs) => theirs.open(digest.hash));
+    if (handle === undefined) throw new CairnError('conflict', 'the blob was deleted while it was being copied');
+    const copied = store.write(blobPieces(handle), { expect: digest, part, signal: stopped });
+    return copied.finally(() => handle.close());
+  };
+}
+
+/** The same for many blobs in memory, each node getting all of its own together. */
+export function writeManyCopies(
+  parts: WriteCopiesParts,
+  blobs: readonly NamedBlob[],
+  options: WriteManyOptions,
+): Promise<(WriteResult | CairnError)[]> {
+  const hashes = blobs.map(({ digest }) => digest.hash);
+  return parts.changes.add(hashes, writeManyToAll(parts, blobs, options, false));
+}
+
+async function writeManyToAll(
+  parts: WriteCopiesParts,
+  blobs: readonly NamedBlob[],
+  options: WriteManyOptions,
+  isLast: boolean,
+): Promise<(WriteResult | CairnError)[]> {
+  const { part, signal } = options;
+  if (signal?.aborted) return blobs.map(() => failureOf(new Map(), signal));
+  const { map, writes, clock } = parts;
+  const { placementRevision } = map;
+  const refused: (CairnError | undefined)[] = [];
+  /** Indexes of blobs by the node that should get them. */
+  const batches = new Map<string, number[]>();
+  const groups = blobs.map(({ digest }) => groupAt(map, digest.hash).group);
+  const needed: number[] = [];
+  for (const [index, group] of groups.entries()) {
+    try {
+      needed[index] = copiesNeeded(group, options);
+      for (const nodeId of writersOf(parts, group, needed[index])) {
+        const batch = batches.get(nodeId);
+        if (batch === undefined) batches.set(nodeId, [index]);
+        else batch.push(index);
+      }
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      refused[index] = error;
+    }
+  }
+  const results = blobs.map(() => ({ done: new Map<string, WriteResult>(), failed: new Map<string, unknown>() }));
+  const attempts = [...batches].map(([nodeId, batch]): CopyAttempt<void> => {
+    const some = batch.map((index) => blobs[index]!);
+    const run = async (stopped: AbortSignal) => {
+      try {
+        const answers = await writes.writeMany(nodeId, some, { part, signal: stopped });
+        for (const [at, answer] of answers.entries()) {
+          const { done, failed } = results[batch[at]!]!;
+          if (answer instanceof CairnError) failed.set(nodeId, answer);
+          else done.set(nodeId, answer);
+        }
+      } catch (error) {
+        for (const index of batch) results[index]!.failed.set(nodeId, error);
+        throw error;
+      }
+    };
+    return { nodeId, run };
+  });
+  const judge = (at: number): Verdict =>
+    refused[at] === undefined ? verdictOn(groups[at]!, needed[at]!, results[at]!) : 'over';
+  // Without the writer's signal: whoever has missed a blob must be noted, also if nobody waits for the answer any more.
+  await gatherCopies(attempts, () => verdictOnAll(blobs.length, judge), clock);
+  refuseWhenCutOff(map);
+  const answers = results.map(({ done, failed }, at): WriteResult | CairnError => {
+    const refusal = refused[at];
+    if (refusal !== undefined) return refusal;
+    const group = groups[at]!;
+    return verdictOn(group, needed[at]!, { done, failed }) === 'enough'
+      ? resultOf(group, done)
+      : failureOf(failed, signal);
+  });
+  const onMost = results.flatMap((result, at) =>
+    verdictOn(groups[at]!, majority(groups[at]!), result) === 'enough' ? [at] : [],
+  );
+  const written = onMost.map((at) => ({ hash: blobs[at]!.digest.hash, done: results[at]!.done }));
+  const areStillOnMost = await noteMissed(parts, written);
+  const failed = answers.flatMap((answer, at) => (answer instanceof CairnError && !refused[at] ? [at] : []));
+  const mayGoNow = (at: number) => wakeSpared(parts, groups[at]!, results[at]!) || hasMoved(results[at]!);
+  const left = onMost.filter((_, i) => !areStillOnMost[i]);
+  const again = [...new Set([...left, ...(isLast ? [] : failed.filter(mayGoNow))])];
+  if (again.length === 0) return answers;
+  if (again.some((at) => hasMoved(results[at]!))) await nextPlacementAfter(parts, placementRevision);
+  const some = again.map((at) => blobs[at]!);
+  for (const [i, answer] of (await writeManyToAll(parts, some, options, true)).entries()) {
+    const at = again[i]!;
+    answers[at] = answer instanceof CairnError ? answer : resultAfter(results[at]!.done.values(), answer);
+  }
+  return answers;
+}
+
+/** Resolves when this node knows a later placement, or when that takes too long. */
+async function nextPlacementAfter({ map, clock }: WriteCopiesParts, revision: number): Promise<void> {
+  const isLater = () => map.placementRevision > revision;
+  await untilTrue(isLater, (listener) => map.onChange(listener), clock, limits.placementLagMilliseconds);
+}

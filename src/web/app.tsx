@@ -1,0 +1,80 @@
+// The frame of the page: the sections beside the one that is shown, or the way in.
+
+import type { ComponentChildren } from 'preact';
+import { AccountsView } from './accounts/accounts-view.js';
+import { LoginView } from './accounts/login-view.js';
+import { BlobView } from './blobs/blob-view.js';
+import { BlobsView } from './blobs/blobs-view.js';
+import { ClusterView } from './cluster/cluster-view.js';
+import { QuestionDialog } from './components/confirm-dialog.js';
+import { Failure } from './components/failure.js';
+import { NoticeLine } from './components/notice-line.js';
+import { Sidebar } from './components/sidebar.js';
+import { savingFrame } from './content/content-url.js';
+import { FileView } from './files/file-view.js';
+import { FolderView } from './files/folder-view.js';
+import { useCell } from './state/cell.js';
+import { useTexts } from './state/preferences.js';
+import { type Route, route } from './state/route.js';
+import type { Section } from './state/sections.js';
+import { openSession, sessionState } from './state/session.js';
+import { StoreView } from './store/store-view.js';
+import { ChangesView } from './trees/changes-view.js';
+import { TreeView } from './trees/tree-view.js';
+import { TreesView } from './trees/trees-view.js';
+import { UploadPanel } from './uploads/upload-panel.js';
+
+export function App() {
+  const texts = useTexts();
+  const state = useCell(sessionState);
+  const place = useCell(route);
+  if (state.kind === 'opening') return <p class="quiet waiting">{texts.loading}</p>;
+  if (state.kind === 'failed') {
+    return (
+      <main class="alone">
+        <Failure error={state.error} onRetry={() => void openSession()} />
+      </main>
+    );
+  }
+  if (state.kind === 'closed') return <LoginView hasEnded={state.hasEnded} />;
+  return (
+    <>
+      <Sidebar section={sectionOf(place)} session={state.session} />
+      <main tabIndex={-1}>
+        <NoticeLine />
+        {viewOf(place)}
+      </main>
+      <UploadPanel />
+      <QuestionDialog />
+      <iframe name={savingFrame} title={texts.download} hidden />
+    </>
+  );
+}
+
+/** By the first name of their places. */
+const sectionsOf: Readonly<Record<string, Section>> = {
+  ...{ tree: 'trees', trees: 'trees', changes: 'trees', blob: 'blobs', blobs: 'blobs' },
+  ...{ store: 'store', cluster: 'cluster', accounts: 'accounts' },
+};
+
+function sectionOf([name = '']: Route): Section {
+  return sectionsOf[name] ?? 'files';
+}
+
+function viewOf([name, first, second, ...rest]: Route): ComponentChildren {
+  if (name === 'file' && first !== undefined) {
+    return <FileView key={first} fileId={first} version={second === undefined ? undefined : Number(second)} />;
+  }
+  if (name === 'trees') return <TreesView />;
+  if (name === 'tree' && first !== undefined) return <TreeView name={first} version={second} path={rest.join('/')} />;
+  if (name === 'changes' && first !== undefined && second !== undefined && rest[0] !== undefined) {
+    return <ChangesView name={first} from={second} to={rest[0]} />;
+  }
+  if (name === 'blobs') return <BlobsView />;
+  if (name === 'blob' && first !== undefined) return <BlobView text={first} />;
+  if (name === 'store') return <StoreView />;
+  if (name === 'cluster') return <ClusterView />;
+  if (name === 'accounts') return <AccountsView />;
+  const folder = name === 'files' ? (first ?? '') : '';
+  return <FolderView key={folder} folder={folder} />;
+}

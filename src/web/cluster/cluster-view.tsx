@@ -1,0 +1,120 @@
+// The nodes, and what goes on between them, as it changes.
+
+import type { ServerClusterInfo, ServerNode } from '../../client/services/cluster-client.js';
+import { Failure } from '../components/failure.js';
+import { PageHead } from '../components/page-head.js';
+import { useLoaded } from '../state/loaded.js';
+import { useTexts } from '../state/preferences.js';
+import { readText, type Session, useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+import { Conditions } from './conditions.js';
+import { NodeCard } from './node-card.js';
+import { RaftGroup, type RaftStatus } from './raft-group.js';
+import { TrafficCharts } from './traffic-charts.js';
+
+const lookMilliseconds = 1000;
+
+/** As the file API tells it. */
+interface Rebalance {
+  readonly status: 'idle' | 'running' | 'completed';
+  readonly migrated_chunks: number;
+  readonly total_chunks: number;
+}
+
+interface Look {
+  readonly info: ServerClusterInfo;
+  readonly nodes: readonly ServerNode[];
+  readonly raft: RaftStatus;
+  readonly rebalance: Rebalance;
+}
+
+export function ClusterView() {
+  const texts = useTexts();
+  const session = useSession();
+  const { value, error, reload } = useLoaded((signal) => lookAt(session, signal), [session], lookMilliseconds);
+  return (
+    <>
+      <PageHead title={texts.sections.cluster} />
+      {error && <Failure error={error} onRetry={reload} />}
+      {value && <Summary {...value} />}
+      {value && <Zones nodes={value.nodes} steward={value.info.steward} onChanged={reload} />}
+      {value && <RaftGroup status={value.raft} />}
+      <TrafficCharts />
+    </>
+  );
+}
+
+async function lookAt(session: Session, signal: AbortSignal): Promise<Look> {
+  const cluster = await session.blobs.cluster();
+  const dataOf = async <T,>(path: string) => {
+    return (JSON.parse(await readText(session, path, signal)) as { readonly data: T }).data;
+  };
+  const [info, nodes, raft, rebalance] = await Promise.all([
+    cluster.info(signal),
+    cluster.nodes({}, signal),
+    dataOf<RaftStatus>('api/v1/raft/status'),
+    dataOf<Rebalance>('api/v1/rebalance/status'),
+  ]);
+  return { info, nodes, raft, rebalance };
+}
+
+function Summary({ info, nodes, rebalance }: Look) {
+  const texts = useTexts();
+  const format = useFormat();
+  const isAlone = nodes.length <= 1;
+  const { state = 'unknown', conditions = [] } = info.health ?? {};
+  const [well, advice] = isAlone
+    ? [texts.cluster.alone, texts.cluster.aloneAdvice]
+    : [texts.cluster.well, texts.cluster.mended];
+  return (
+    <div class={info.isHealthy ? 'summary' : 'summary unwell'} role="status">
+      <p>
+        <strong>{texts.sentence(state === 'ok' ? well : texts.cluster.unwell[state])}</strong>
+        {state === 'ok' && advice}
+      </p>
+      <Conditions conditions={conditions} />
+      {rebalance.status === 'running' && (
+        <p>
+          {texts.labelled(
+            texts.cluster.moving,
+            texts.cluster.moved(format.number(rebalance.migrated_chunks), format.number(rebalance.total_chunks)),
+          )}
+          <progress max={Math.max(1, rebalance.total_chunks)} value={rebalance.migrated_chunks} aria-hidden="true" />
+        </p>
+      )}
+    </div>
+  );
+}
+
+interface ZonesProps {
+  readonly nodes: readonly ServerNode[];
+  readonly steward: string;
+  readonly onChanged: () => void;
+}
+
+/** Nodes of a zone fail together, so they stand together. */
+function Zones({ nodes, steward, onChanged }: ZonesProps) {
+  const texts = useTexts();
+  const zones = [...new Set(nodes.map(({ zone }) => zone))].sort();
+  return (
+    <>
+      {zones.map((zone) => (
+        <section key={zone}>
+          {zones.length + zone.length > 1 && <h2>{zone || texts.cluster.noZone}</h2>}
+          <ul class="nodes">
+            {nodes
+              .filter((node) => node.zone === zone)
+              .map((node) => (
+                <NodeCard
+                  key={node.nodeId}
+                  node={node}
+                  isSteward={nodes.length > 1 && node.nodeId === steward}
+                  onChanged={onChanged}
+                />
+              ))}
+          </ul>
+        </section>
+      ))}
+    </>
+  );
+}

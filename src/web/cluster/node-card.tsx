@@ -1,0 +1,57 @@
+// One node: whether it is there, and how much room it has.
+
+import type { ServerNode } from '../../client/services/cluster-client.js';
+import { Time } from '../components/time.js';
+import { attempt } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+
+export interface NodeCardProps {
+  readonly node: ServerNode;
+  readonly isSteward: boolean;
+  readonly onChanged: () => void;
+}
+
+export function NodeCard({ node, isSteward, onChanged }: NodeCardProps) {
+  const texts = useTexts();
+  const format = useFormat();
+  const { blobs, may } = useSession();
+  const { nodeId, address, status, roles, since, heartbeat } = node;
+  const { usedBytes = 0, capacityBytes = node.capacityBytes } = heartbeat?.stats ?? {};
+  const isOrdered = status === 'maintenance' || status === 'draining';
+  const order = async () => {
+    await (await blobs.cluster()).order(nodeId, isOrdered ? 'online' : 'maintenance');
+    onChanged();
+  };
+  return (
+    <li class="card" data-node={nodeId}>
+      <h2>
+        <a href={address || undefined}>{nodeId}</a>
+      </h2>
+      <p class={`status ${status}`}>
+        {texts.cluster.statuses[status]}
+        <span class="quiet">
+          {' '}
+          <Time at={since} />
+        </span>
+      </p>
+      <meter max={Math.max(1, capacityBytes)} value={usedBytes} aria-label={texts.cluster.used} />
+      <p class="quiet">
+        {format.bytes(usedBytes)} / {format.bytes(capacityBytes)}
+      </p>
+      <p class="quiet">
+        {texts.list([
+          ...roles.map((role) => texts.cluster.roleNames[role]),
+          ...(isSteward ? [texts.cluster.steward] : []),
+        ])}
+      </p>
+      {may('admin') && (
+        <button type="button" class="link" onClick={() => attempt(order)}>
+          {isOrdered ? texts.cluster.maintenanceOff : texts.cluster.maintenanceOn}
+          <span class="hidden"> {nodeId}</span>
+        </button>
+      )}
+    </li>
+  );
+}

@@ -1,0 +1,13 @@
+// A moment: near ones by their day, and exactly for who asks.
+
+import { dateAt } from '../../base/clock.js';
+import { useFormat } from '../state/use-format.js';
+
+export function Time({ at }: { readonly at: number }) {
+  const format = useFormat();
+  return (
+    <time dateTime={dateAt(at).toISOString()} title={format.exactly(at)}>
+      {format.time(at)}
+    </time>
+  );
+}

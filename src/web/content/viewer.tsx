@@ -1,0 +1,132 @@
+// Shows content, which the page reads by itself and checks. Only large audio and video is fetched by the browser, by ranges.
+
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { Failure } from '../components/failure.js';
+import { useLoaded } from '../state/loaded.js';
+import { useTexts } from '../state/preferences.js';
+import { useFormat } from '../state/use-format.js';
+import { type Content, readContent } from './content.js';
+import { imageTypeOf, kindOfName } from './content-kind.js';
+import { useContentUrl } from './content-url.js';
+
+const imageBytesMax = 64 * 2 ** 20;
+/** Larger audio and video would take too long to load before it plays. */
+const verifiedMediumBytesMax = 16 * 2 ** 20;
+const textBytesStep = 64 * 2 ** 10;
+
+export function Viewer({ content }: { readonly content: Content }) {
+  const texts = useTexts();
+  const [isText, setIsText] = useState(false);
+  const kind = isText ? 'text' : kindOfName(content.name);
+  useEffect(() => setIsText(false), [content.path]);
+  if (content.size === 0) return <p class="viewer quiet">{texts.viewer.empty}</p>;
+  if (kind === 'image') return <Picture content={content} />;
+  if (kind === 'audio' || kind === 'video') return <Medium content={content} kind={kind} />;
+  if (kind === 'text') return <Text key={content.path} content={content} />;
+  return (
+    <div class="viewer quiet">
+      <p>{texts.viewer.none}</p>
+      <button type="button" onClick={() => setIsText(true)}>
+        {texts.viewer.showText}
+      </button>
+    </div>
+  );
+}
+
+function Picture({ content }: { readonly content: Content }) {
+  const texts = useTexts();
+  const { name, size, path } = content;
+  const isTooLarge = size > imageBytesMax;
+  const { value, error, reload } = useLoaded(
+    async (signal) => (isTooLarge ? undefined : readContent(content, { start: 0, length: size, signal })),
+    [path],
+  );
+  const url = useBlobUrl(value, imageTypeOf(name));
+  if (isTooLarge) return <p class="viewer quiet">{texts.viewer.tooLarge}</p>;
+  if (error) return <Failure error={error} onRetry={reload} />;
+  return <div class="viewer picture">{url === undefined ? texts.loading : <img src={url} alt={name} />}</div>;
+}
+
+/** An address for bytes, for as long as the component shows them. */
+function useBlobUrl(bytes: Blob | undefined, type = ''): string | undefined {
+  const [url, setUrl] = useState<string>();
+  useEffect(() => {
+    if (bytes === undefined) return setUrl(undefined);
+    const typed = new Blob([bytes], { type });
+    if (type === 'image/svg+xml') {
+      // Its scripts run when somebody opens it in a tab of its own. Under an address like this they may do nothing there.
+      const reader = new FileReader();
+      reader.onload = () => setUrl(reader.result as string);
+      reader.readAsDataURL(typed);
+      return () => reader.abort();
+    }
+    const made = URL.createObjectURL(typed);
+    setUrl(made);
+    return () => URL.revokeObjectURL(made);
+  }, [bytes, type]);
+  return url;
+}
+
+interface MediumProps {
+  readonly content: Content;
+  readonly kind: 'audio' | 'video';
+}
+
+function Medium({ content, kind }: MediumProps) {
+  const texts = useTexts();
+  const url = useContentUrl(content);
+  const Player = kind;
+  if (url === undefined || content.size <= verifiedMediumBytesMax) return <WholeMedium content={content} kind={kind} />;
+  return (
+    <>
+      <Player class="viewer" controls preload="metadata" src={url} title={content.name} />
+      <p class="quiet">{texts.viewer.unverified}</p>
+    </>
+  );
+}
+
+/** Plays when all of it is there. */
+function WholeMedium({ content, kind }: MediumProps) {
+  const texts = useTexts();
+  const { value, error, reload } = useLoaded(
+    (signal) => readContent(content, { start: 0, length: content.size, signal }),
+    [content.path],
+  );
+  const url = useBlobUrl(value);
+  const Player = kind;
+  if (error) return <Failure error={error} onRetry={reload} />;
+  if (url === undefined) return <p class="viewer quiet">{texts.loading}</p>;
+  return <Player class="viewer" controls src={url} title={content.name} />;
+}
+
+function Text({ content }: { readonly content: Content }) {
+  const texts = useTexts();
+  const format = useFormat();
+  const [length, setLength] = useState(Math.min(content.size, textBytesStep));
+  const { value, error, reload } = useLoaded(
+    async (signal) => {
+      const bytes = await (await readContent(content, { start: 0, length, signal })).arrayBuffer();
+      // The last character of a part may be cut.
+      return new TextDecoder().decode(bytes, { stream: length < content.size });
+    },
+    [content.path, length],
+  );
+  // While more is on its way, what was there stays.
+  const shown = useRef<string>();
+  shown.current = value ?? shown.current;
+  if (error) return <Failure error={error} onRetry={reload} />;
+  const isPart = length < content.size;
+  return (
+    <div class="viewer">
+      <pre>{shown.current ?? texts.loading}</pre>
+      {isPart && (
+        <p class="quiet">
+          {texts.viewer.part(format.bytes(length), format.bytes(content.size))}{' '}
+          <button type="button" class="link" onClick={() => setLength(Math.min(content.size, 4 * length))}>
+            {texts.viewer.showMore}
+          </button>
+        </p>
+      )}
+    </div>
+  );
+}

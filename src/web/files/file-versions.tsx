@@ -1,0 +1,78 @@
+// All versions of a file: to look at, to save, and to make the newest again.
+
+import { parseTime } from '../../base/clock.js';
+import type { FileDetails } from '../../client/browser.js';
+import { Versions } from '../components/versions.js';
+import { versionContent } from '../content/content.js';
+import { saveContent } from '../content/content-url.js';
+import { useList } from '../state/list.js';
+import { attempt, notice } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { hrefTo } from '../state/route.js';
+import { type Session, useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+
+export interface FileVersionsProps {
+  readonly shown: FileDetails;
+  /** Called when an earlier version has become the newest. */
+  readonly onRestored: () => void;
+}
+
+export function FileVersions({ shown, onRestored }: FileVersionsProps) {
+  const texts = useTexts();
+  const format = useFormat();
+  const session = useSession();
+  const id = shown.file_id;
+  const list = useList(() => versionsOf(session, id), [session, id]);
+  const newest = list.items[0]?.version;
+  const restore = async (version: number) => {
+    await session.files.restore(id, version);
+    list.reload();
+    onRestored();
+    notice.value = texts.files.restored(version);
+  };
+  return (
+    <Versions
+      title={texts.files.versions}
+      list={list}
+      versionOf={({ version, modified_at }) => ({
+        number: version,
+        time: parseTime(modified_at),
+        href: hrefTo('file', id, `${version}`),
+        isShown: version === shown.version,
+      })}
+      details={(info) => (
+        <>
+          <span class="quiet">
+            {format.bytes(info.file_size)}
+            {info.version === newest && ` · ${texts.files.newest}`}
+          </span>
+          <span class="actions">
+            <button
+              type="button"
+              class="link"
+              onClick={() => attempt(() => saveContent(session, versionContent(session, info)))}
+            >
+              {texts.download}
+              <span class="hidden"> {texts.files.versionNumber(info.version)}</span>
+            </button>
+            {info.version !== newest && session.may('write') && (
+              <button type="button" class="link" onClick={() => attempt(() => restore(info.version))}>
+                {texts.files.restore}
+              </button>
+            )}
+          </span>
+        </>
+      )}
+    />
+  );
+}
+
+async function* versionsOf({ files }: Session, fileId: string): AsyncGenerator<FileDetails> {
+  for (let page = 1, seen = 0; ; page++) {
+    const { versions, total } = await files.versions(fileId, { page, pageSize: 100 });
+    yield* versions;
+    seen += versions.length;
+    if (versions.length === 0 || seen >= total) return;
+  }
+}

@@ -1,0 +1,89 @@
+// One file: what it holds, what is known of it, and its versions.
+
+import { parseTime } from '../../base/clock.js';
+import type { FileDetails } from '../../client/browser.js';
+import { DigestText } from '../components/digest.js';
+import { Fact, Facts } from '../components/facts.js';
+import { Failure } from '../components/failure.js';
+import { PageHead } from '../components/page-head.js';
+import { Time } from '../components/time.js';
+import { versionContent } from '../content/content.js';
+import { saveContent } from '../content/content-url.js';
+import { Viewer } from '../content/viewer.js';
+import { ask } from '../state/confirmations.js';
+import { useLoaded } from '../state/loaded.js';
+import { attempt } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { goTo } from '../state/route.js';
+import { useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+import { FileVersions } from './file-versions.js';
+import { folderOf, foldersAbove, lastName } from './folders.js';
+
+export interface FileViewProps {
+  readonly fileId: string;
+  /** Undefined: the newest. */
+  readonly version: number | undefined;
+}
+
+export function FileView({ fileId, version }: FileViewProps) {
+  const texts = useTexts();
+  const session = useSession();
+  const { files } = session;
+  const { value: info, error, reload } = useLoaded(() => files.info(fileId, { version }), [session, fileId, version]);
+  if (error) return <Failure error={error} onRetry={reload} />;
+  if (info === undefined) return <p class="quiet waiting">{texts.loading}</p>;
+  const name = info.file_name;
+  const content = versionContent(session, info);
+  const remove = async () => {
+    const { total } = await files.versions(fileId, { pageSize: 1 });
+    const text = texts.files.deleteText(total);
+    if (!(await ask({ title: texts.files.deleteTitle(lastName(name)), text, action: texts.delete }))) return;
+    await files.delete(fileId);
+    goTo('files', folderOf(name));
+  };
+  const showNewest = () => {
+    goTo('file', fileId);
+    reload();
+  };
+  return (
+    <>
+      <PageHead title={lastName(name)} above={foldersAbove(name, texts.files.root)}>
+        {session.may('delete') && (
+          <button type="button" class="danger" onClick={() => attempt(remove)}>
+            {texts.delete}
+          </button>
+        )}
+        <button type="button" class="primary" onClick={() => attempt(() => saveContent(session, content))}>
+          {texts.download}
+        </button>
+      </PageHead>
+      <div class="split">
+        <div>
+          <Viewer content={content} />
+          <FileFacts info={info} />
+        </div>
+        <FileVersions shown={info} onRestored={showNewest} />
+      </div>
+    </>
+  );
+}
+
+function FileFacts({ info }: { readonly info: FileDetails }) {
+  const texts = useTexts();
+  const format = useFormat();
+  return (
+    <Facts>
+      <Fact name={texts.size}>{format.bytes(info.file_size)}</Fact>
+      <Fact name={texts.version}>{format.number(info.version)}</Fact>
+      <Fact name={texts.stored}>
+        <Time at={parseTime(info.modified_at)} />
+      </Fact>
+      <Fact name={texts.files.firstStored}>
+        <Time at={parseTime(info.created_at)} />
+      </Fact>
+      <Fact name={texts.files.type}>{info.content_type ?? undefined}</Fact>
+      <Fact name={texts.files.manifest}>{info.manifest && <DigestText digest={info.manifest} />}</Fact>
+    </Facts>
+  );
+}

@@ -1,0 +1,101 @@
+// The versions of a named tree by the day. Beside a file they tell which of them have the same bytes, so that the one before a change
+// is found at a glance, and can be saved at once.
+
+import { useEffect, useState } from 'preact/hooks';
+import { hashesEqual } from '../../base/digest.js';
+import type { NamedTree } from '../../client/services/named-tree-client.js';
+import type { FileItem } from '../../format/tree/tree-item.js';
+import { Versions } from '../components/versions.js';
+import { blobContent } from '../content/content.js';
+import { saveContent } from '../content/content-url.js';
+import { useList } from '../state/list.js';
+import { attempt } from '../state/notice.js';
+import { useTexts } from '../state/preferences.js';
+import { hrefTo } from '../state/route.js';
+import { useSession } from '../state/session.js';
+import { useFormat } from '../state/use-format.js';
+
+export interface TreeVersionsProps {
+  readonly named: NamedTree;
+  readonly path: string;
+  /** Undefined for a directory. */
+  readonly file: FileItem | undefined;
+}
+
+export function TreeVersions({ named, path, file }: TreeVersionsProps) {
+  const texts = useTexts();
+  const { blobs } = useSession();
+  const { name } = named;
+  const list = useList(
+    async function* (signal) {
+      yield* (await blobs.namedTrees()).versions(name, { signal });
+    },
+    [blobs, name],
+  );
+  return (
+    <Versions
+      title={file === undefined ? texts.trees.versions : texts.trees.history}
+      list={list}
+      versionOf={({ version, storedAt }) => ({
+        number: version,
+        time: storedAt,
+        href: hrefTo('tree', name, `${version}`, ...path.split('/')),
+        isShown: version === named.version,
+      })}
+      details={(tree, index) => {
+        if (file !== undefined) return <FileThen tree={tree} path={path} shown={file} />;
+        const older = list.items[index + 1];
+        return (
+          older && (
+            <a href={hrefTo('changes', name, `${older.version}`, `${tree.version}`)}>
+              {texts.trees.changes}
+              <span class="hidden"> {texts.files.versionNumber(tree.version)}</span>
+            </a>
+          )
+        );
+      }}
+    />
+  );
+}
+
+interface FileThenProps {
+  readonly tree: NamedTree;
+  readonly path: string;
+  readonly shown: FileItem;
+}
+
+/** What became of a file in another version. */
+function FileThen({ tree, path, shown }: FileThenProps) {
+  const texts = useTexts();
+  const format = useFormat();
+  const session = useSession();
+  const [found, setFound] = useState<FileItem | 'none'>();
+  useEffect(() => {
+    let isLeft = false;
+    const look = async () => {
+      const place = await (await session.blobs.tree(tree.tree)).find(path);
+      if (!isLeft) setFound(place?.kind === 'file' ? place : 'none');
+    };
+    // What cannot be looked up is left empty: the version itself can still be opened.
+    look().catch(() => {});
+    return () => {
+      isLeft = true;
+    };
+  }, [tree, path]);
+  if (found === undefined) return null;
+  if (found === 'none') return <span class="quiet">–</span>;
+  const isSame = hashesEqual(found.digest.hash, shown.digest.hash);
+  return (
+    <>
+      <span class="quiet">{isSame ? texts.trees.same : format.bytes(found.digest.size)}</span>
+      <button
+        type="button"
+        class="link"
+        onClick={() => attempt(() => saveContent(session, blobContent(session, found.digest, path)))}
+      >
+        {texts.download}
+        <span class="hidden"> {texts.files.versionNumber(tree.version)}</span>
+      </button>
+    </>
+  );
+}

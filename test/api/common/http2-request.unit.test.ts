@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest';
+import { requestOf } from '../../../src/api/common/http2-request.js';
+import type { ServerStream, StreamListener } from '../../../src/lib/http2/server-stream.js';
+
+/** A stream whose request the test writes. */
+function begin() {
+  let listener: StreamListener | undefined;
+  let granted = 0;
+  const stream = {
+    ...{ headers: {}, socket: {}, isClosed: false, isAnswered: false },
+    listen: (given: StreamListener) => {
+      listener = given;
+    },
+    taken: (bytes: number) => {
+      granted += bytes;
+    },
+  } as unknown as ServerStream;
+  const { request } = requestOf(stream);
+  return { request, sender: listener!, granted: () => granted };
+}
+
+it('joins the short pieces of a body that nobody reads', async () => {
+  const { request, sender, granted } = begin();
+  const sent = Buffer.from(Array.from({ length: 50_000 }, (_, i) => i));
+  for (let at = 0; at < sent.length; at++) {
+    sender.data(sent.subarray(at, at + 1));
+    // Somebody looks, and then does nothing for long.
+    if (at === 10) request.read(0);
+    if (at % 10_000 === 0) await new Promise(setImmediate);
+  }
+  sender.end();
+  expect(granted()).toBeLessThan(100);
+  const pieces: Uint8Array[] = [];
+  for await (const piece of request) pieces.push(piece);
+  expect(Buffer.concat(pieces).equals(sent)).toBe(true);
+  expect(pieces.length).toBeLessThan(100);
+  expect(granted()).toBe(sent.length);
+});

@@ -1,0 +1,63 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo, connect } from 'node:net';
+import { expect, it } from 'vitest';
+import { linger, lingerOver } from '../../../src/api/common/linger.js';
+import { limits } from '../../../src/base/limits.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+const { lingerSilentMilliseconds: silent, lingerMillisecondsMax, lingerBytesMax } = limits;
+
+it.each([
+  { name: 'nothing comes', bytesPerLook: 0, want: silent },
+  { name: 'it has gone on for long', bytesPerLook: 1, want: lingerMillisecondsMax },
+  { name: 'too much has come', bytesPerLook: lingerBytesMax / 2, want: 3 * silent },
+])('gives up a sender when $name', ({ bytesPerLook, want }) => {
+  const clock = new ManualClock();
+  let received = 0;
+  let endedAt: number | undefined;
+  linger(
+    clock,
+    () => received,
+    () => {
+      endedAt = clock.monotonic();
+    },
+  );
+  const start = clock.monotonic();
+  while (endedAt === undefined) {
+    received += bytesPerLook;
+    clock.advance(silent);
+  }
+  expect(endedAt - start).toBe(want);
+});
+
+it('hears out a slow sender whose body nobody has read, and then the next request', async () => {
+  const clock = new ManualClock();
+  const server = createServer((request, response) => {
+    response.once('finish', () => lingerOver(request, response.statusCode, clock));
+    response.writeHead(400, { 'content-length': 0 }).end();
+  });
+  server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  let heard = '';
+  socket.on('data', (piece) => {
+    heard += piece;
+  });
+  const answers = () => heard.split('HTTP/1.1 400').length - 1;
+  const accepted = once(server, 'connection');
+  socket.write('PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\n');
+  const [inside] = await accepted;
+  await expect.poll(answers).toBe(1);
+  for (let i = 0; i < 4; i++) {
+    const before = inside.bytesRead;
+    socket.write('x');
+    await expect.poll(() => inside.bytesRead).toBe(before + 1);
+    clock.advance(silent);
+  }
+  socket.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
+  await expect.poll(answers).toBe(2);
+  expect(clock.waiting).toBe(0);
+  socket.destroy();
+  server.close();
+});

@@ -1,0 +1,297 @@
+// Whatever a client sends, it gets the same with and without the short way for GETs of blobs.
+
+import { connect, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { openGate } from '../../../src/api/auth/authorizer.js';
+import type { Call } from '../../../src/api/common/call-log.js';
+import type { ServingStatus } from '../../../src/api/common/serving-state.js';
+import { httpFace } from '../../../src/api/http/http-handler.js';
+import { createCors } from '../../../src/api/listener/cors.js';
+import { createFront } from '../../../src/api/listener/dispatcher.js';
+import { loopbackGuard } from '../../../src/api/listener/origin-check.js';
+import { createPort, type Port } from '../../../src/api/listener/protocol-listener.js';
+import { createMetrics } from '../../../src/api/metrics/metrics.js';
+import { hashHex } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { systemRandom } from '../../../src/base/random.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
+import { seededRandom } from '../../support/random.js';
+import { ReadyStore } from '../../support/ready-store.js';
+import { portParts, streamMemory } from '../../support/stream-memory.js';
+
+const blob = seededRandom(7).bytes(10_000);
+const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
+const line = `GET ${path} HTTP/1.1\r\n`;
+const get = `${line}host: localhost\r\n\r\n`;
+const rangeOf = (range: string) => `${line}host: localhost\r\nrange: ${range}\r\n\r\n`;
+/** Refused, and the last of its connection. */
+const last = 'GET /blobs/none HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n';
+
+let serving: { status: ServingStatus };
+let calls: Call[];
+let store: ReadyStore;
+/** The first has the short way. */
+let ports: Port[];
+let numbers: number[];
+let shortAnswers: number;
+
+async function open(corsOrigins: readonly string[] = []): Promise<void> {
+  store = await ReadyStore.of(blob);
+  serving = { status: 'serving' };
+  [calls, shortAnswers] = [[], 0];
+  const http = httpFace({
+    store,
+    outboards: new Outboards(store),
+    gate: openGate,
+    ...streamMemory(),
+    random: systemRandom,
+    logger: { error: () => {}, warn: () => {} },
+    metrics: createMetrics({ connections: () => 0 }),
+    serving,
+    nextCallId: () => 'call',
+    onCall: (call) => calls.push(call),
+  });
+  const front = createFront({
+    ...{ guard: loopbackGuard({ allowedHosts: [], corsOrigins }), cors: createCors(corsOrigins), http, serving },
+    ...{ rpc: undefined, lane: undefined, nodeCalls: undefined, servesHttp: true },
+  });
+  const gets: typeof front.gets = {
+    admits: (headers) => front.gets!.admits(headers),
+    answer(get, socket) {
+      const answering = front.gets!.answer(get, socket);
+      const count = (isAnswered: boolean) => {
+        if (isAnswered) shortAnswers++;
+        return isAnswered;
+      };
+      return typeof answering === 'boolean' ? count(answering) : answering.then(count);
+    },
+  };
+  ports = [gets, undefined].map((some) => createPort({ ...front, ...portParts(), gets: some }));
+  const bound = await Promise.all(ports.map((port) => port.listen({ host: '127.0.0.1', port: 0 })));
+  numbers = bound.map(({ port }) => port);
+}
+
+beforeEach(() => open());
+afterEach(async () => {
+  for (const port of ports) {
+    port.drain();
+    port.destroy();
+    await port.closed();
+  }
+});
+
+interface Heard {
+  text: string;
+  isOver: boolean;
+}
+
+function dial(port: number): { socket: Socket; heard: Heard } {
+  const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+  const heard: Heard = { text: '', isOver: false };
+  socket.on('data', (piece) => {
+    heard.text += piece.toString('latin1');
+  });
+  socket.on('error', () => {});
+  socket.on('close', () => {
+    heard.isOver = true;
+  });
+  return { socket, heard };
+}
+
+/** All that comes back for pieces that arrive one by one, without what differs from second to second. A whole request gets its answer. */
+async function answersTo(port: number, pieces: readonly string[]): Promise<string[]> {
+  const { socket, heard } = dial(port);
+  for (const piece of pieces) {
+    const before = heard.text.length;
+    socket.write(piece, 'latin1');
+    if (!piece.endsWith('\r\n\r\n')) await sleep(20);
+    else await expect.poll(() => heard.text.length > before || heard.isOver, { interval: 5 }).toBe(true);
+  }
+  await expect.poll(() => heard.text.length > 0 || heard.isOver, { interval: 5 }).toBe(true);
+  if (!heard.isOver) socket.write(last);
+  await expect.poll(() => heard.isOver, { interval: 5 }).toBe(true);
+  return heard.text
+    .replace(/^date: .*$/gim, '')
+    .replace(/(--|boundary=)[0-9a-f]{32}/g, '$1')
+    .split('\r\n')
+    .sort();
+}
+
+describe('the answer is the same', () => {
+  it.each<{ name: string; pieces: string[]; short?: number; corsOrigins?: string[] }>([
+    { name: 'to a plain request', pieces: [get], short: 1 },
+    { name: 'to one after the other', pieces: [get, get, get], short: 3 },
+    {
+      name: 'to a client that says much about itself',
+      pieces: [`${line}Host: LOCALHOST:80\r\nUser-Agent: curl/8\r\nAccept: */*\r\nConnection: Keep-Alive\r\n\r\n`],
+      short: 1,
+    },
+    { name: 'when its headers change', pieces: [get, `${line}host: localhost\r\na: b\r\n\r\n`], short: 2 },
+    { name: 'for ranges', pieces: [rangeOf('bytes=1-5'), rangeOf('bytes=100-9999'), get], short: 3 },
+    { name: 'for a range beyond the blob', pieces: [rangeOf('bytes=1-10000')] },
+    { name: 'for a range that ends before it begins', pieces: [rangeOf('bytes=5-4')] },
+    { name: 'for no bytes behind the blob', pieces: [rangeOf('bytes=10000-10001')] },
+    { name: 'for the end of a blob', pieces: [rangeOf('bytes=-5')] },
+    { name: 'for several ranges', pieces: [rangeOf('bytes=1-2,5-6')] },
+    { name: 'for two headers with ranges', pieces: [rangeOf('bytes=1-5\r\nrange: bytes=1-6')] },
+    { name: 'for a range of what may have changed', pieces: [rangeOf('bytes=1-5\r\nif-range: "other"')] },
+    { name: 'for a range behind a bare return', pieces: [rangeOf('x\rrange: bytes=1-5')] },
+    {
+      name: 'for a range inside another header',
+      pieces: [`${line}host: localhost\r\na: b\rrange: bytes=1-5\r\n\n\r\n`],
+    },
+    {
+      name: 'for a range that ends a bare return',
+      pieces: [`${line}a: b\rrange: bytes=1-5\r\n\nhost: localhost\r\n\r\n`],
+    },
+    { name: 'for a range behind the end of the head', pieces: [`${get}range: bytes=1-5\r\n`] },
+    { name: 'for a range of an absent blob', pieces: [rangeOf('bytes=1-5').replace(/[0-9a-f]{64}/, '0'.repeat(64))] },
+    { name: 'to a request in pieces', pieces: [get.slice(0, 50), get.slice(50, 95), get.slice(95)] },
+    { name: 'to a request whose headers come later', pieces: [line, 'host: example.com\r\n\r\n'] },
+    { name: 'to two requests at once', pieces: [get + get, get] },
+    { name: 'to HEAD', pieces: [get.replace('GET', 'HEAD')] },
+    { name: 'for an absent blob', pieces: [get.replace(/[0-9a-f]{64}/, '0'.repeat(64)), get] },
+    { name: 'in another spelling', pieces: [get.replace(path, path.toUpperCase())] },
+    { name: 'to an old client', pieces: [`GET ${path} HTTP/1.0\r\n\r\n`] },
+    { name: 'to the last request of a connection', pieces: [`${line}host: localhost\r\nconnection: close\r\n\r\n`] },
+    { name: 'to a request with a body', pieces: [`${line}host: localhost\r\ncontent-length: 3\r\n\r\nwhy`] },
+    { name: 'to a body in chunks', pieces: [`${line}host: localhost\r\ntransfer-encoding: chunked\r\n\r\n0\r\n\r\n`] },
+    { name: 'to a request without a host', pieces: [`${line}accept: */*\r\n\r\n`] },
+    { name: 'to a request without headers', pieces: [`${line}\r\n`] },
+    { name: 'to a request with two hosts', pieces: [`${line}host: localhost\r\nHost: localhost\r\n\r\n`] },
+    { name: 'to a request for another server', pieces: [`${line}host: example.com\r\n\r\n`] },
+    { name: 'to the page of another site', pieces: [`${line}host: localhost\r\norigin: http://example.com\r\n\r\n`] },
+    { name: 'to a page that may call', pieces: [get], corsOrigins: ['http://example.com'] },
+    { name: 'to a folded header', pieces: [`${line}host: localhost\r\na: b\r\n c\r\n\r\n`] },
+    { name: 'to a space before a colon', pieces: [`${line}host : localhost\r\n\r\n`] },
+    { name: 'to bare line feeds', pieces: [get.replaceAll('\r', '')] },
+    { name: 'to other characters', pieces: [`${line}host: localhost\r\na: \u00e4\r\n\r\n`] },
+    {
+      name: 'to long headers',
+      pieces: [`${line}host: localhost\r\na: ${'b'.repeat(limits.plainHeadersBytesMax)}\r\n\r\n`],
+    },
+    { name: 'to nonsense behind a request', pieces: [get, 'nonsense\r\n\r\n'], short: 1 },
+  ])('$name', async ({ pieces, short = 0, corsOrigins }) => {
+    if (corsOrigins !== undefined) await open(corsOrigins);
+    const [first, second] = [await answersTo(numbers[0]!, pieces), await answersTo(numbers[1]!, pieces)];
+    expect(first).toEqual(second);
+    expect(shortAnswers).toBe(short);
+    await expect.poll(() => calls.length % 2).toBe(0);
+    const told = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
+    expect(told.slice(0, calls.length / 2)).toEqual(told.slice(calls.length / 2));
+  });
+});
+
+it('answers a client that says nothing more, and closes', async () => {
+  const { socket, heard } = dial(numbers[0]!);
+  socket.end(get);
+  await expect.poll(() => heard.isOver).toBe(true);
+  expect(heard.text).toMatch(/^HTTP\/1\.1 200 OK/);
+});
+
+it('closes idle connections when it drains, after an answer that says so if there is time', async () => {
+  const [idle, asking] = [dial(numbers[0]!), dial(numbers[0]!)];
+  for (const { socket, heard } of [idle, asking]) {
+    socket.write(get);
+    await expect.poll(() => heard.text.length).toBeGreaterThan(blob.length);
+  }
+  serving.status = 'draining';
+  asking.socket.write(get);
+  await expect.poll(() => asking.heard.isOver).toBe(true);
+  expect(asking.heard.text).toMatch(/connection: close/i);
+  expect(idle.heard.isOver).toBe(false);
+  ports[0]!.drain();
+  await expect.poll(() => idle.heard.isOver).toBe(true);
+});
+
+it('leaves a client that takes no answers to Node after a while, and records what was lost', async () => {
+  const { socket } = dial(numbers[0]!);
+  socket.pause();
+  // More than the system holds for one connection.
+  const countMax = 5000;
+  let count = 0;
+  for (let isLeft = false; !isLeft && count < countMax; count++) {
+    socket.write(get);
+    await expect.poll(() => shortAnswers > count || store.readsNow > shortAnswers, { interval: 1 }).toBe(true);
+    isLeft = shortAnswers === count;
+  }
+  expect(count).toBeLessThan(countMax);
+  socket.destroy();
+  await expect.poll(() => calls.map(({ code }) => code)).toContain('canceled');
+});
+
+describe('a range that takes a while to read', () => {
+  let goOn: () => void;
+  let openCount: number;
+  let reads: ('damaged' | 'whole')[];
+
+  beforeEach(() => {
+    [openCount, reads] = [0, []];
+    const whenOn = new Promise<void>((resolve) => {
+      goOn = resolve;
+    });
+    const open = store.open.bind(store);
+    vi.spyOn(store, 'open').mockImplementation(async (hash) => {
+      const handle = (await open(hash))!;
+      openCount++;
+      return {
+        ...{ digest: handle.digest, localPath: undefined },
+        async read(range) {
+          await whenOn;
+          if (reads.shift() === 'damaged') throw new CairnError('corrupt', 'damaged');
+          return handle.read(range);
+        },
+        async close() {
+          openCount--;
+          await handle.close();
+        },
+      };
+    });
+  });
+
+  it('is sent before what was asked for next, and before the end of a server that drains', async () => {
+    const { socket, heard } = dial(numbers[0]!);
+    socket.write(rangeOf('bytes=0-99'));
+    await expect.poll(() => openCount).toBe(1);
+    socket.write(get);
+    ports[0]!.drain();
+    goOn();
+    await expect.poll(() => heard.isOver).toBe(true);
+    expect(heard.text).toMatch(/^HTTP\/1\.1 206 /);
+    expect(heard.text.split('\r\n\r\n')[1]!.slice(0, 100)).toBe(Buffer.from(blob.subarray(0, 100)).toString('latin1'));
+    expect(openCount).toBe(0);
+  });
+
+  it('is read again by the usual way when it fails', async () => {
+    reads = ['damaged', 'whole'];
+    const { socket, heard } = dial(numbers[0]!);
+    socket.write(rangeOf('bytes=0-99'));
+    goOn();
+    await expect.poll(() => heard.text).toMatch(/^HTTP\/1\.1 206 /);
+    expect([shortAnswers, openCount]).toEqual([0, 0]);
+    socket.destroy();
+  });
+
+  it('is sent to a client that says nothing more, and the connection closes', async () => {
+    const { socket, heard } = dial(numbers[0]!);
+    socket.end(rangeOf('bytes=0-99'));
+    await expect.poll(() => openCount).toBe(1);
+    await sleep(50);
+    goOn();
+    await expect.poll(() => heard.isOver).toBe(true);
+    expect(heard.text).toMatch(/^HTTP\/1\.1 206 /);
+  });
+
+  it('holds nothing when the client has gone meanwhile', async () => {
+    const { socket } = dial(numbers[0]!);
+    socket.write(rangeOf('bytes=0-99'));
+    await expect.poll(() => openCount).toBe(1);
+    socket.destroy();
+    goOn();
+    await expect.poll(() => ports[0]!.connections()).toBe(0);
+    expect([openCount, calls.length]).toEqual([0, 1]);
+  });
+});

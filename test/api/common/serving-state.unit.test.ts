@@ -1,0 +1,58 @@
+import { createClient, createRouterTransport } from '@connectrpc/connect';
+import { expect, it } from 'vitest';
+import { ServingState } from '../../../src/api/common/serving-state.js';
+import { healthService } from '../../../src/api/rpc/services/health-service.js';
+import { Health, HealthCheckResponse_ServingStatus as Status } from '../../../src/gen/grpc/health/v1/health_pb.js';
+
+it('is watched by many without a warning', async () => {
+  const warnings: Error[] = [];
+  const note = (warning: Error) => warnings.push(warning);
+  process.on('warning', note);
+  const serving = new ServingState();
+  for (const change of [() => serving.setReadOnly('store', 'storage'), () => serving.drain()]) {
+    for (let i = 0; i < 50; i++) serving.changed.addEventListener('abort', () => {});
+    change();
+  }
+  await new Promise((resolve) => setImmediate(resolve));
+  process.off('warning', note);
+  expect(warnings).toEqual([]);
+});
+
+it('is read_only as long as a part of it has a reason, and says the first', () => {
+  const serving = new ServingState();
+  let changes = 0;
+  const note = () => {
+    changes++;
+    serving.changed.addEventListener('abort', note);
+  };
+  serving.changed.addEventListener('abort', note);
+  const seen = () => [serving.status, serving.reason, changes];
+  serving.setReadOnly('disk', 'no_space');
+  serving.setReadOnly('metadata', 'storage');
+  expect(seen()).toEqual(['read_only', 'no_space', 1]);
+  serving.setReadOnly('disk', undefined);
+  expect(seen()).toEqual(['read_only', 'storage', 2]);
+  serving.setReadOnly('metadata', undefined);
+  serving.setReadOnly('metadata', undefined);
+  expect(seen()).toEqual(['serving', undefined, 3]);
+});
+
+it('never goes back from draining, and a Watch hears of it', async () => {
+  const serving = new ServingState();
+  const transport = createRouterTransport(({ service }) => {
+    service(Health, healthService({ serving, serviceNames: ['a'] }));
+  });
+  const client = createClient(Health, transport);
+  const heard: Status[] = [];
+  const steps = [() => serving.setReadOnly('store', 'storage'), () => serving.drain()];
+  for await (const { status } of client.watch({ service: 'a' })) {
+    heard.push(status);
+    steps.shift()?.();
+    // NOT_SERVING is told once, whatever the reason.
+    if (status === Status.NOT_SERVING) for (const step of steps.splice(0)) step();
+  }
+  expect(heard).toEqual([Status.SERVING, Status.NOT_SERVING]);
+  serving.setReadOnly('store', 'storage');
+  expect(serving.status).toBe('draining');
+  expect((await client.check({})).status).toBe(Status.NOT_SERVING);
+});

@@ -1,0 +1,58 @@
+// A client that gives up more streams than Node bears on one session, and has others under way there.
+
+import { type ClientHttp2Session, connect, constants } from 'node:http2';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { createPort, type Port } from '../../../src/api/listener/protocol-listener.js';
+import { limits } from '../../../src/base/limits.js';
+import { portParts } from '../../support/stream-memory.js';
+
+let port: Port;
+let session: ClientHttp2Session;
+
+beforeEach(async () => {
+  port = createPort({
+    ...portParts(),
+    http2: 'node',
+    handler: (request, response) => {
+      response.writeHead(200);
+      if (request.url === '/end') response.end('done');
+      else response.write('beginning');
+    },
+  });
+  const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
+  session = connect(`http://127.0.0.1:${number}`);
+});
+
+afterEach(async () => {
+  session.destroy();
+  port.drain();
+  await port.closed();
+});
+
+/** Resolves when its answer has begun. */
+function begin(): Promise<ReturnType<ClientHttp2Session['request']>> {
+  return new Promise((resolve, reject) => {
+    const stream = session.request({ ':path': '/' });
+    stream.on('error', reject).on('response', () => resolve(stream));
+  });
+}
+
+it('is asked to open another session, and nothing else on it is lost', async () => {
+  const ended = new Promise<number>((resolve) => session.once('goaway', resolve));
+  const failed = new Promise<never>((_, reject) => session.once('error', reject));
+  const upload = await begin();
+  let resets = 0;
+  const resetSome = async () => {
+    while (!session.closed && resets < 3000) {
+      resets++;
+      const stream = await begin().catch(() => undefined);
+      stream?.close(constants.NGHTTP2_CANCEL);
+    }
+  };
+  await Promise.race([Promise.all(Array.from({ length: 20 }, resetSome)), failed]);
+  expect(await ended).toBe(constants.NGHTTP2_NO_ERROR);
+  expect(resets).toBeGreaterThanOrEqual(limits.streamResetsCountMax);
+  expect(upload.closed).toBe(false);
+  const rest = new Promise((resolve) => upload.once('data', resolve));
+  expect(String(await rest)).toBe('beginning');
+});

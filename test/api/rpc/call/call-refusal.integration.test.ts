@@ -1,0 +1,74 @@
+// Calls that no method sees, and what their callers make of the answer.
+
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { Code, ConnectError, createClient } from '@connectrpc/connect';
+import { Client, credentials } from '@grpc/grpc-js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { MemberService } from '../../../../src/gen/cairn/v1/member_service_pb.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
+import { faces } from '../../../conformance/wire-faces.js';
+import { type Served, serve } from '../../../support/served.js';
+
+let served: Served;
+let session: ClientHttp2Session;
+beforeAll(async () => {
+  served = await serve(new MemoryStore());
+  session = connect(served.url);
+});
+afterAll(async () => {
+  session.destroy();
+  await served.server.close();
+});
+
+describe.each(faces)('$name', (face) => {
+  it('is told of an unknown service in its own protocol', async () => {
+    const { transport, close } = face.connect(served.url);
+    const call = createClient(MemberService, transport).listMembers({});
+    const error = await call.then(() => undefined, ConnectError.from);
+    expect(error).toMatchObject({ code: Code.Unimplemented, rawMessage: expect.stringContaining('MemberService') });
+    close();
+  });
+});
+
+it.each(['application/grpc', 'application/grpc+json'])(
+  'tells %s of a foreign host by trailers',
+  async (contentType) => {
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': '/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs',
+      ':authority': 'elsewhere.example',
+      'content-type': contentType,
+      te: 'trailers',
+    });
+    stream.resume().end();
+    const [headers, trailers] = await Promise.all(
+      ['response', 'trailers'].map((name) => new Promise<IncomingHttpHeaders>((resolve) => stream.once(name, resolve))),
+    );
+    expect(headers).toMatchObject({ ':status': 200, 'content-type': contentType });
+    expect(trailers).toMatchObject({ 'grpc-status': String(Code.PermissionDenied) });
+  },
+);
+
+// Signs in the message arrive as they are.
+it.each([
+  { wrong: 'a method', method: 'Guess', code: Code.Unimplemented, text: 'BlobService/Guess' },
+  {
+    wrong: 'a host',
+    method: 'Stat',
+    host: 'elsewhere.example',
+    code: Code.PermissionDenied,
+    text: 'elsewhere.example',
+  },
+  { wrong: 'a request on the lane', method: 'FindMissing', code: Code.Internal, text: 'binary: ' },
+  { wrong: 'a request beside it', method: 'List', code: Code.Internal, text: 'binary: ' },
+])('tells grpc-js of $wrong that is wrong', async ({ method, host, code, text }) => {
+  const client = new Client(`127.0.0.1:${served.port}`, credentials.createInsecure(), {
+    ...(host !== undefined && { 'grpc.default_authority': host }),
+  });
+  const asBytes = (bytes: Buffer) => bytes;
+  const call = new Promise((_, reject) => {
+    client.makeUnaryRequest(`/cairn.v1.BlobService/${method}`, asBytes, asBytes, Buffer.from('0a01ff', 'hex'), reject);
+  });
+  await expect(call).rejects.toMatchObject({ code, details: expect.stringContaining(text) });
+  client.close();
+});

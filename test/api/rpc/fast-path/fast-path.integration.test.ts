@@ -1,0 +1,349 @@
+// What the lane does that the stock handler does not, or does later; everything else is in the differential test.
+
+import { once } from 'node:events';
+import { type ClientHttp2Stream, connect } from 'node:http2';
+import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import { Code } from '@connectrpc/connect';
+import { afterEach, describe, expect, it } from 'vitest';
+import { messageHead } from '../../../../src/api/rpc/fast-path/download.js';
+import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
+import { systemClock } from '../../../../src/base/clock.js';
+import { envelopeOf } from '../../../../src/base/envelope.js';
+import { limits } from '../../../../src/base/limits.js';
+import { BatchReadRequestSchema, BatchWriteRequestSchema } from '../../../../src/gen/cairn/v1/blob_service_pb.js';
+import { NegotiateBlobsRequestSchema } from '../../../../src/gen/zako/v1/cas/cas_pb.js';
+import {
+  DownloadRequestSchema,
+  DownloadResponseSchema,
+  UploadRequestSchema,
+} from '../../../../src/gen/zako/v1/transport/transport_pb.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
+import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
+import { ManualClock } from '../../../support/manual-clock.js';
+import { type GivenParts, startRpcServer } from '../rpc-server.js';
+
+const cleanUps: (() => void | Promise<void>)[] = [];
+afterEach(async () => {
+  for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
+});
+
+async function open(method: 'Upload' | 'Download', given: GivenParts = {}, headers: Record<string, string> = {}) {
+  const server = await startRpcServer(given);
+  cleanUps.push(() => server.stop());
+  const session = connect(server.baseUrl);
+  cleanUps.push(() => session.destroy());
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': `/zako.v1.transport.Transport/${method}`,
+    'content-type': 'application/grpc',
+    ...headers,
+  });
+  stream.on('error', () => {});
+  return { server, session, stream };
+}
+
+function status(stream: ClientHttp2Stream): Promise<number> {
+  return new Promise((resolve) => {
+    stream.on('trailers', (trailers) => resolve(Number(trailers['grpc-status'])));
+    stream.resume();
+  });
+}
+
+const encode = (message: ReturnType<typeof metadataMessage>) =>
+  envelopeOf(toBinary(UploadRequestSchema, create(UploadRequestSchema, message)));
+
+describe('the lane', () => {
+  it('refuses a request that ends right behind the head of an envelope', async () => {
+    const { server, stream } = await open('Upload');
+    const blob = freshBlob(100);
+    stream.end(
+      Buffer.concat([
+        encode(metadataMessage(blob.message)),
+        encode(chunkMessage(blob.bytes)),
+        Buffer.from([0, 0, 0, 0, 9]),
+      ]),
+    );
+    expect(await status(stream)).toBe(Code.InvalidArgument);
+    expect(await server.parts.store.usage()).toMatchObject({ blobs: 0 });
+  });
+
+  it('ends a download at its deadline, though its question never comes', async () => {
+    const { stream } = await open('Download', {}, { 'grpc-timeout': '50m' });
+    expect(await status(stream)).toBe(Code.DeadlineExceeded);
+  });
+
+  it('closes the stream of an upload that was answered early and whose rest does not come in time', async () => {
+    const waits: { milliseconds: number; callback: () => void }[] = [];
+    const after = (milliseconds: number, callback: () => void) => {
+      waits.push({ milliseconds, callback });
+      return () => {};
+    };
+    const { stream, server } = await open('Upload', { clock: { ...systemClock, after } });
+    stream.write(encode(chunkMessage(new Uint8Array(10))));
+    expect(await status(stream)).toBe(Code.FailedPrecondition);
+    const lingering = () => waits.filter(({ milliseconds }) => milliseconds === limits.lingerSilentMilliseconds);
+    await expect.poll(lingering).toHaveLength(1);
+    expect(server.calls).toEqual([]);
+    lingering()[0]!.callback();
+    await expect.poll(() => server.calls).toMatchObject([{ code: 'failed_precondition' }]);
+  });
+
+  describe('gives up a caller that stalls', () => {
+    let lookAgain: (() => void) | undefined;
+    const clock = {
+      ...systemClock,
+      after(milliseconds: number, callback: () => void) {
+        if (milliseconds !== limits.stalledBodyMillisecondsMax) return systemClock.after(milliseconds, callback);
+        lookAgain = callback;
+        return () => {
+          if (lookAgain === callback) lookAgain = undefined;
+        };
+      },
+    };
+
+    it('an upload: it stores nothing, and tells', async () => {
+      const store = new MemoryStore();
+      let taken = 0;
+      async function* counted(source: AsyncIterable<Uint8Array>) {
+        for await (const piece of source) {
+          taken += piece.length;
+          yield piece;
+        }
+      }
+      const write = store.write.bind(store);
+      store.write = (source, options) => write(counted(source as AsyncIterable<Uint8Array>), options);
+      const { stream, server } = await open('Upload', { store, clock });
+      const blob = freshBlob(300_000);
+      const answered = status(stream);
+      stream.write(encode(metadataMessage(blob.message)));
+      stream.write(encode(chunkMessage(blob.bytes.subarray(0, 100_000))));
+      await expect.poll(() => lookAgain).toBeDefined();
+      // What has come meanwhile is progress.
+      stream.write(encode(chunkMessage(blob.bytes.subarray(100_000, 200_000))));
+      await expect.poll(() => taken).toBe(200_000);
+      lookAgain!();
+      expect(server.calls).toEqual([]);
+      lookAgain!();
+      expect(await answered).toBe(Code.DeadlineExceeded);
+      expect(await server.parts.store.usage()).toMatchObject({ blobs: 0 });
+    });
+
+    it('a download: it closes the blob and the stream', async () => {
+      const store = new MemoryStore();
+      const blob = freshBlob(8_000_000);
+      await store.write(blob.bytes);
+      const { stream, server } = await open('Download', { store, clock });
+      const question = create(DownloadRequestSchema, { metadata: { digest: blob.message } });
+      stream.end(envelopeOf(toBinary(DownloadRequestSchema, question)));
+      await new Promise((resolve) => stream.once('response', resolve));
+      await expect.poll(() => lookAgain).toBeDefined();
+      // Nobody reads the stream. Looked at often enough, there is a time in which nothing has moved.
+      await expect.poll(() => lookAgain?.() ?? server.calls).toMatchObject([{ code: 'deadline_exceeded' }]);
+    });
+
+    describe.each([true, false])('a request (on the lane: %s)', (withLane) => {
+      async function begin(path: string, sent: Uint8Array) {
+        const clock = new ManualClock();
+        const server = await startRpcServer({ clock, withLane });
+        const session = connect(server.baseUrl);
+        cleanUps.push(() => server.stop());
+        cleanUps.push(() => session.destroy());
+        const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+        stream.on('error', () => {}).write(sent);
+        let code: number | undefined;
+        void status(stream).then((ended) => {
+          code = ended;
+        });
+        const codeLater = () => {
+          clock.advance(limits.stalledBodyMillisecondsMax);
+          return code;
+        };
+        return { server, stream, codeLater };
+      }
+      const negotiate = '/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs';
+      const half = envelopeOf(new Uint8Array(100_000)).subarray(0, 50_000);
+
+      it.each([
+        { name: 'before its message', path: '/cairn.v1.BlobService/BatchWrite', sent: new Uint8Array(0) },
+        { name: 'inside its message', path: '/cairn.v1.BlobService/BatchWrite', sent: half },
+        { name: 'before its end', path: '/cairn.v1.BlobService/FindMissing', sent: envelopeOf(new Uint8Array(0)) },
+        { name: 'before the first message of an upload', path: '/zako.v1.transport.Transport/Upload', sent: half },
+        { name: 'inside a message of a two-way stream', path: negotiate, sent: half },
+      ])('$name', async ({ path, sent }) => {
+        const { server, codeLater } = await begin(path, sent);
+        await expect.poll(codeLater).toBe(Code.DeadlineExceeded);
+        await expect.poll(() => server.parts.messageBudget.takenBytes).toBe(0);
+      });
+
+      it('but not a two-way stream between its messages', async () => {
+        const empty = envelopeOf(new Uint8Array(0));
+        const { stream, codeLater } = await begin(negotiate, empty);
+        await once(stream, 'data');
+        for (let check = 0; check < 4; check++) codeLater();
+        stream.end(empty);
+        expect(await status(stream)).toBe(0);
+      });
+    });
+
+    it.each([true, false])('a large answer: it is no longer counted (on the lane: %s)', async (withLane) => {
+      const store = new MemoryStore();
+      const blob = freshBlob(1_000_000);
+      await store.write(blob.bytes);
+      const messageBudget = new ByteBudget(10_000_000);
+      const server = await startRpcServer({ store, clock, messageBudget, withLane });
+      const session = connect(server.baseUrl);
+      cleanUps.push(() => server.stop());
+      cleanUps.push(() => session.destroy());
+      const path = '/cairn.v1.BlobService/BatchRead';
+      const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+      stream.on('error', () => {});
+      const question = create(BatchReadRequestSchema, { digests: [blob.message] });
+      stream.end(envelopeOf(toBinary(BatchReadRequestSchema, question)));
+      await new Promise((resolve) => stream.once('response', resolve));
+      await expect.poll(() => lookAgain).toBeDefined();
+      expect(messageBudget.takenBytes).toBeGreaterThanOrEqual(1_000_000);
+      await expect.poll(() => lookAgain?.() ?? server.calls.length).toBe(1);
+      expect(messageBudget.takenBytes).toBe(0);
+    });
+  });
+
+  it('holds the sender up while the store takes nothing, and goes on when it does', async () => {
+    const store = new MemoryStore();
+    let goOn = () => {};
+    const paused = new Promise<void>((resolve) => {
+      goOn = resolve;
+    });
+    const write = store.write.bind(store);
+    store.write = async (source, options) => {
+      await paused;
+      return write(source, options);
+    };
+    const { stream, server } = await open('Upload', { store });
+    const blob = freshBlob(8_000_000);
+    const answered = status(stream);
+    stream.write(encode(metadataMessage(blob.message)));
+    stream.end(encode(chunkMessage(blob.bytes)));
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    // What did not leave the client waits there.
+    expect(stream.writableFinished).toBe(false);
+    goOn();
+    expect(await answered).toBe(0);
+    expect(await server.parts.store.usage()).toEqual({ blobs: 1, bytes: 8_000_000 });
+  });
+
+  it('leaves an answer alone that has not left yet', async () => {
+    const blobs = [freshBlob(4096), freshBlob(4096), freshBlob(4096)];
+    const store = new MemoryStore();
+    for (const { bytes } of blobs) await store.write(bytes);
+    const server = await startRpcServer({ store });
+    cleanUps.push(() => server.stop());
+    const ask = (initialWindowSize: number, { message }: (typeof blobs)[0]) => {
+      const session = connect(server.baseUrl, { settings: { initialWindowSize } });
+      cleanUps.push(() => session.destroy());
+      const path = '/zako.v1.transport.Transport/Download';
+      const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+      const question = create(DownloadRequestSchema, { metadata: { digest: message } });
+      stream.end(envelopeOf(toBinary(DownloadRequestSchema, question)));
+      return stream;
+    };
+    const body = async (stream: ClientHttp2Stream) => {
+      const pieces: Buffer[] = [];
+      for await (const piece of stream) pieces.push(piece);
+      return Buffer.concat(pieces);
+    };
+    const held = ask(100, blobs[0]!);
+    await new Promise((resolve) => held.once('response', resolve));
+    for (const blob of blobs.slice(1))
+      expect((await body(ask(65_535, blob))).subarray(8)).toEqual(Buffer.from(blob.bytes));
+    expect((await body(held)).subarray(8)).toEqual(Buffer.from(blobs[0]!.bytes));
+  });
+
+  it.each([1, 127, 128, 16_383, 16_384, 262_144, 2_097_152])(
+    'heads a message of %i bytes as the encoder does',
+    (bytes) => {
+      const message = toBinary(DownloadResponseSchema, create(DownloadResponseSchema, { data: new Uint8Array(bytes) }));
+      expect(messageHead(bytes)).toEqual(envelopeOf(message).subarray(0, -bytes));
+    },
+  );
+});
+
+describe.each([
+  { name: 'the lane', withLane: true },
+  { name: 'the stock handler', withLane: false },
+])('messages of $name', ({ withLane }) => {
+  const budgetBytes = 600_000;
+
+  async function start() {
+    const store = new MemoryStore();
+    const messageBudget = new ByteBudget(budgetBytes);
+    const server = await startRpcServer({ store, messageBudget, withLane });
+    const session = connect(server.baseUrl);
+    cleanUps.push(() => server.stop());
+    cleanUps.push(() => session.destroy());
+    const open = (path: string) => {
+      const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' });
+      stream.on('error', () => {});
+      return stream;
+    };
+    const call = (method: string, message: Uint8Array) => {
+      const stream = open(`/cairn.v1.BlobService/${method}`);
+      stream.end(envelopeOf(message));
+      return status(stream);
+    };
+    const write = (bytes: number) => {
+      const { message, bytes: data } = freshBlob(bytes);
+      return call('BatchWrite', encodeWrite({ items: [{ digest: message, data }] }));
+    };
+    return { store, messageBudget, open, call, write };
+  }
+
+  const encodeWrite = (items: MessageInitShape<typeof BatchWriteRequestSchema>) =>
+    toBinary(BatchWriteRequestSchema, create(BatchWriteRequestSchema, items));
+
+  it('are refused when all together hold too much, and counted no longer than they live', async () => {
+    const { messageBudget, write } = await start();
+    expect(await write(budgetBytes / 2)).toBe(0);
+    await expect.poll(() => messageBudget.takenBytes).toBe(0);
+    messageBudget.take(budgetBytes - 1);
+    expect(await write(budgetBytes / 2)).toBe(Code.ResourceExhausted);
+    // Small ones need no grant.
+    expect(await write(1000)).toBe(0);
+    await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
+  });
+
+  it('are counted in streams, too, each until its answer', async () => {
+    const { messageBudget, open } = await start();
+    const digests = Array.from({ length: 1500 }, () => freshBlob(16).message);
+    const question = envelopeOf(
+      toBinary(NegotiateBlobsRequestSchema, create(NegotiateBlobsRequestSchema, { blobDigests: digests })),
+    );
+    const stream = open('/zako.v1.cas.ContentAddressableStorage/NegotiateBlobs');
+    let answered = 0;
+    stream.on('data', (piece: Buffer) => {
+      answered += piece.length;
+    });
+    for (let i = 1; i <= 4; i++) {
+      stream.write(question.subarray(0, 40_000));
+      await expect.poll(() => messageBudget.takenBytes).toBeGreaterThan(30_000);
+      stream.write(question.subarray(40_000));
+      await expect.poll(() => answered).toBe(i * question.length);
+      await expect.poll(() => messageBudget.takenBytes).toBe(0);
+    }
+    messageBudget.take(budgetBytes - 1);
+    stream.write(question);
+    expect(await status(stream)).toBe(Code.ResourceExhausted);
+    await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1);
+  });
+
+  it('are counted as answers, too', async () => {
+    const { store, messageBudget, call } = await start();
+    const blob = freshBlob(1000);
+    await store.write(blob.bytes);
+    const question = toBinary(BatchReadRequestSchema, create(BatchReadRequestSchema, { digests: [blob.message] }));
+    messageBudget.take(budgetBytes - 999);
+    expect(await call('BatchRead', question)).toBe(Code.ResourceExhausted);
+    messageBudget.give(1);
+    expect(await call('BatchRead', question)).toBe(0);
+    await expect.poll(() => messageBudget.takenBytes).toBe(budgetBytes - 1000);
+  });
+});

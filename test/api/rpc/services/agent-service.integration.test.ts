@@ -1,0 +1,156 @@
+import { type Client, createClient } from '@connectrpc/connect';
+import { describe, expect, it } from 'vitest';
+import type { AgentParts } from '../../../../src/api/rpc/services/agent-service.js';
+import { systemClock } from '../../../../src/base/clock.js';
+import { hashesEqual, hashHex, toHash } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
+import { transportOver } from '../../../../src/client/grpc/connect-transport.js';
+import { openNodeTransport } from '../../../../src/client/node-transport.js';
+import { AgentClient } from '../../../../src/client/services/agent-client.js';
+import { AgentService } from '../../../../src/gen/cairn/v1/agent_service_pb.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import type { LocalStore } from '../../../../src/store/cas/local-store.js';
+import type { NodeNotes } from '../../../../src/store/replicated/key-records/node-key-records.js';
+import { openStoreIn, withDirectory } from '../../../support/local-store.js';
+import { seededRandom } from '../../../support/random.js';
+import { startRpcServer } from '../rpc-server.js';
+
+const random = seededRandom(5);
+
+const note = { key: toHash(random.bytes(32)), bytes: random.bytes(44) };
+const clusterNotes: NodeNotes = {
+  readNotes: async (keys) => keys.map((key) => (hashesEqual(key, note.key) ? note.bytes : undefined)),
+  async mergeNotes(notes) {
+    if (!hashesEqual(notes[0]!.key, note.key)) throw new CairnError('conflict', 'it is kept elsewhere');
+  },
+  listNotes: async (after) => (after === undefined ? [note] : []),
+  findReferences: async (blobs) => blobs.slice(1).map((blob) => ({ blob, namespace: 'a', key: 'k' })),
+};
+
+async function withAgent(
+  body: (agent: Client<typeof AgentService>, store: LocalStore, client: AgentClient) => Promise<void>,
+) {
+  await withDirectory(async (directory) => {
+    const store = await openStoreIn(directory);
+    const agent: AgentParts = {
+      ...{ nodeId: 'node-2', version: '9', store, clock: systemClock },
+      freeBytes: async () => 77,
+      take: (...blob) => store.write(...blob),
+      writesSettled: async () => {},
+      beginHold: async () => () => {},
+      swept: () => ({
+        condemn: async (sweep, parts) => (sweep === 'full' ? [...parts] : []),
+        findHeld: async (parts) => parts.slice(1),
+        endSweep: async (_sweep, unneeded) => ({ deleted: unneeded.slice(0, 1), spared: unneeded.slice(1) }),
+      }),
+      notes: () => clusterNotes,
+      fill: async (group, _signal, onProgress) => onProgress({ examined: group, copied: 2, copiedBytes: 90 }),
+    };
+    const server = await startRpcServer({ agent });
+    const transport = openNodeTransport(server.baseUrl);
+    try {
+      const connected = transportOver(transport);
+      await body(createClient(AgentService, connected), store, new AgentClient(connected));
+    } finally {
+      transport.close();
+      await server.stop();
+      await store.close();
+    }
+  });
+}
+
+describe('AgentService', () => {
+  it('describes the node', async () => {
+    await withAgent(async (agent, store) => {
+      await store.write(random.bytes(40));
+      expect(await agent.describe({})).toMatchObject({
+        ...{ nodeId: 'node-2', version: '9' },
+        ...{ blobCount: 1n, blobBytes: 40n, freeBytes: 77n },
+      });
+    });
+  });
+
+  it('lists a range of blobs, and says which are parts', async () => {
+    await withAgent(async (agent, store) => {
+      const written = new Map<string, boolean>();
+      for (let i = 0; i < 9; i++) {
+        const { digest } = await store.write(random.bytes(10 + i), i % 2 === 0 ? { part: true } : {});
+        written.set(hashHex(digest.hash), i % 2 === 0);
+      }
+      const hashes = [...written.keys()].sort();
+      const listed = async (range: Parameters<typeof agent.listBlobs>[0]) => {
+        const { digests, areParts } = await agent.listBlobs(range);
+        return digests.map(({ blake3 }, at) => [Buffer.from(blake3).toString('hex'), areParts[at]]);
+      };
+      const wanted = (from: number, to: number) => hashes.slice(from, to).map((hash) => [hash, written.get(hash)]);
+      const bytesOf = (index: number) => Buffer.from(hashes[index]!, 'hex');
+      expect(await listed({})).toEqual(wanted(0, 9));
+      expect(await listed({ after: bytesOf(1), through: bytesOf(6) })).toEqual(wanted(2, 7));
+      expect(await listed({ after: bytesOf(1), limit: 3 })).toEqual(wanted(2, 5));
+    });
+  });
+
+  it('verifies blobs', async () => {
+    await withAgent(async (agent, store) => {
+      const whole = await store.write(random.bytes(50));
+      const absent = digestBlob(random.bytes(60));
+      const { damaged, missing } = await agent.verify({ hashes: [whole.digest.hash, absent.hash] });
+      expect([damaged, missing.map((hash) => Buffer.from(hash).toString('hex'))]).toEqual([[], [hashHex(absent.hash)]]);
+    });
+  });
+
+  it('hands notes to other nodes, and takes theirs', async () => {
+    await withAgent(async (_agent, _store, client) => {
+      const other = toHash(random.bytes(32));
+      expect(await client.readNotes([note.key, other])).toEqual([note.bytes, undefined]);
+      const many = [...Array(limits.batchItemsCountMax).fill(other), note.key];
+      expect((await client.readNotes(many)).findIndex((found) => found !== undefined)).toBe(many.length - 1);
+      expect(await client.listNotes(undefined)).toEqual([note]);
+      expect(await client.listNotes(note.key)).toEqual([]);
+      await client.mergeNotes([note]);
+      await expect(client.mergeNotes([{ ...note, key: other }])).rejects.toMatchObject({ code: 'conflict' });
+      expect(await client.findReferences([note.key, other])).toEqual([{ blob: other, namespace: 'a', key: 'k' }]);
+    });
+  });
+
+  it('says when writes have ended', async () => {
+    await withAgent(async (agent) => {
+      const answers = [];
+      for await (const { done } of agent.awaitWrites({})) answers.push(done);
+      expect(answers.at(-1)).toBe(true);
+    });
+  });
+
+  it('fills a group, and tells how far it has come', async () => {
+    await withAgent(async (agent) => {
+      const answers = [];
+      for await (const answer of agent.fill({ group: 5 })) answers.push(answer);
+      expect(answers.at(-1)).toMatchObject({ examinedCount: 5n, fetchedCount: 2n, fetchedBytes: 90n, done: true });
+    });
+  });
+});
+
+describe('TakeBlob', () => {
+  const bytes = random.bytes(3_000_000);
+  const digest = digestBlob(bytes);
+  async function* pieces(failure?: Error) {
+    yield bytes;
+    if (failure !== undefined) throw failure;
+  }
+
+  it('stores a stream without a digest', () =>
+    withAgent(async (_agent, store, client) => {
+      expect(await client.takeBlob(pieces(), { part: true })).toEqual({ digest, existed: false });
+      expect(await store.list({ limit: 2, partsOnly: true })).toEqual([digest]);
+    }));
+
+  it('stores nothing of a stream that fails, or has other bytes than expected', () =>
+    withAgent(async (_agent, store, client) => {
+      const failure = new Error('the client is gone');
+      await expect(client.takeBlob(pieces(failure), {})).rejects.toBe(failure);
+      const other = { expect: { hash: note.key } };
+      await expect(client.takeBlob(pieces(), other)).rejects.toMatchObject({ code: 'digest_mismatch' });
+      expect(await store.list({ limit: 2 })).toEqual([]);
+    }));
+});

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest';
+import { BackgroundTime } from '../../../src/base/async/background-time.js';
+import { limits } from '../../../src/base/limits.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+const { backgroundTimeParts: parts } = limits;
+
+it('gives several that work as much time as one', () => {
+  const clock = new ManualClock();
+  const background = new BackgroundTime(clock);
+  const start = clock.monotonic();
+  const resumes = [start, start, start];
+  let worked = 0;
+  while (clock.monotonic() < start + 100_000) {
+    const next = resumes.indexOf(Math.min(...resumes));
+    clock.advance(Math.max(0, resumes[next]! - clock.monotonic()) + 4);
+    worked += 4;
+    resumes[next] = clock.monotonic() + background.restAfter(4);
+  }
+  expect(worked / (clock.monotonic() - start)).toBeCloseTo(1 / parts, 2);
+});
+
+it('lets nobody rest longer than they may, however long others have worked', () => {
+  const background = new BackgroundTime(new ManualClock());
+  expect(background.restAfter(1000)).toBe((parts - 1) * 1000);
+  expect(background.restAfter(10, 20)).toBe(20);
+});

@@ -1,0 +1,45 @@
+// Who writes together with others fares as if alone.
+
+import { expect, it } from 'vitest';
+import { GatheredWrites } from '../../src/base/batched-writes.js';
+import type { NamedBlob, WriteResult } from '../../src/base/blob-store.js';
+import { emptyDigest, toDigest } from '../../src/base/digest.js';
+import { CairnError } from '../../src/base/errors.js';
+import { limits } from '../../src/base/limits.js';
+
+const blobOf = (size: number): NamedBlob => ({ digest: toDigest(emptyDigest.hash, size), bytes: new Uint8Array(size) });
+const resultOf = ({ digest }: NamedBlob): WriteResult => ({ digest, existed: false, durability: 'disk' });
+const refusal = new CairnError('no_space', 'no room for this one');
+
+it('gives each writer the answers for its own blobs, of which a message has room for some', async () => {
+  const sent: number[] = [];
+  const writes = new GatheredWrites(async (blobs) => {
+    sent.push(blobs.length);
+    return blobs.map((blob) => (blob.bytes.length === 3 ? refusal : resultOf(blob)));
+  });
+  const large = blobOf(limits.batchWriteBytesMax);
+  const writing = [[1, 2], [3], [4]].map((sizes) => writes.writeMany(sizes.map(blobOf)));
+  const alone = writes.write(large);
+  const refused = writes.write(blobOf(3));
+  const sizesOf = (answers: readonly (WriteResult | CairnError)[]) =>
+    answers.map((answer) => (answer instanceof CairnError ? answer.code : answer.digest.size));
+  expect((await Promise.all(writing)).map(sizesOf)).toEqual([[1, 2], ['no_space'], [4]]);
+  expect(await alone).toEqual(resultOf(large));
+  await expect(refused).rejects.toBe(refusal);
+  expect(sent).toEqual([4, 1, 1]);
+});
+
+it('goes on until no writer wants an answer', async () => {
+  let ended: AbortSignal | undefined;
+  const writes = new GatheredWrites((_, signal) => {
+    ended = signal;
+    return new Promise(() => {});
+  });
+  const writers = [new AbortController(), new AbortController()];
+  for (const { signal } of writers) void writes.writeMany([blobOf(1)], signal);
+  await expect.poll(() => ended).toBeDefined();
+  writers[0]!.abort();
+  expect(ended!.aborted).toBe(false);
+  writers[1]!.abort();
+  expect(ended!.aborted).toBe(true);
+});

@@ -1,0 +1,126 @@
+// A backup that is taken while others work, and what comes back: on an empty machine, and name by name.
+
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { connect } from '../../../src/client/connect.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { keepBusy } from '../../support/busy-client.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { seededRandom } from '../../support/random.js';
+
+const password = 'correct horse';
+const env = { CAIRN_PASSWORD: password };
+const work = mkdtempSync(join(tmpdir(), 'cairn-backup-'));
+const [data, place, film, docs] = ['data', 'place', 'film', 'docs'].map((name) => join(work, name)) as [
+  string,
+  ...string[],
+];
+/** Under a key that a build tool has chosen. */
+const cached = '/cache/builds/key';
+const headers = { authorization: `Basic ${btoa(`root:${password}`)}` };
+let server: CairnServerProcess;
+
+const runAt = (url: string, args: readonly string[]) => runCairn([...args, '--user', 'root'], { server: url, env });
+const run = (...args: string[]) => runAt(server.url, args);
+const printed = async (...args: string[]) => {
+  const { code, stdout, stderr } = await run(...args);
+  expect({ code, stderr }).toMatchObject({ code: exitCodes.ok });
+  return stdout.trimEnd();
+};
+
+beforeAll(async () => {
+  for (const account of ['root --role admin', 'ann --role writer'])
+    await runCairn(['user', 'add', ...account.split(' '), '--data', data], { input: `${password}\n` });
+  server = await startCairnServer(['--data', data, '--gateway', 'http']);
+  const random = seededRandom(1);
+  mkdirSync(docs!);
+  writeFileSync(join(docs!, 'a.txt'), 'a page');
+  for (let version = 0; version < 2; version++) {
+    writeFileSync(film!, random.bytes(2 << 20));
+    await printed('file', 'put', film!);
+  }
+  await printed('put', film!);
+  expect((await fetch(`${server.url}${cached}`, { method: 'PUT', body: 'built', headers })).ok).toBe(true);
+  const tree = await printed('sync', docs!, '--name', 'docs');
+  await printed('pin', 'add', 'release', tree.split('\n').at(-1)!);
+});
+afterAll(async () => {
+  await server.stop();
+  rmSync(work, { recursive: true });
+});
+
+const digestOf = async (path: string) => (await runCairn(['hash', path])).stdout.split(' ')[0]!;
+
+it('brings everything back on an empty machine', async () => {
+  const rest = keepBusy({ addresses: [server.url], user: 'root', password });
+  expect(await printed('backup', place!)).toMatch(/^1\t\S+Z\t\d+\t\S+$/);
+  expect(await printed('backup', place!, '--keep-last', '1')).toMatch(/^2\t/);
+  await rest();
+  expect(await printed('backup', place!, '--list')).toMatch(/^2\t[^\n]*$/);
+  expect((await runCairn(['fsck', '--data', place!])).stdout).toContain('all is well');
+
+  const fresh = join(work, 'fresh');
+  // Whoever installs a server often starts it before he thinks of the backup.
+  await (await startCairnServer(['--data', fresh])).stop();
+  expect(await runCairn(['restore', place!, '--data', fresh])).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  const second = await startCairnServer(['--data', fresh, '--gateway', 'http']);
+  expect(await (await fetch(`${second.url}${cached}`, { headers })).text()).toBe('built');
+  const questions = [
+    ['file', 'versions', 'film'],
+    ['trees', 'docs'],
+    ['cat', 'docs', 'a.txt'],
+    ['pin'],
+    ['user', 'list'],
+    ['stat', await digestOf(film!)],
+  ];
+  for (const question of questions) {
+    const answer = (await runAt(second.url, question)).stdout.trimEnd();
+    expect(answer, question.join(' ')).toBe(await printed(...question));
+  }
+  const files = new FileClient({ addresses: [second.url], user: 'root', password });
+  // Also what was stored a moment before is there as a whole.
+  for (const { file_id, file_size } of (await files.list()).files)
+    expect(await files.download(file_id)).toHaveLength(file_size);
+  files.close();
+  expect((await runAt(second.url, ['restore', place!])).stderr).toBe('');
+  expect(await runAt(second.url, ['gc'])).toMatchObject({ code: exitCodes.ok });
+  await second.stop();
+  expect((await runCairn(['fsck', '--data', fresh])).stdout).toContain('all is well');
+});
+
+it('brings single names back to a server that has lost them', async () => {
+  const tree = await printed('trees', 'docs');
+  const pin = await printed('pin');
+  await printed('file', 'rm', 'film');
+  await printed('trees', 'rm', 'docs');
+  await printed('pin', 'rm', 'release');
+  await printed('gc');
+  expect(pin).toContain('release');
+  expect(await printed('restore', place!, 'docs', 'film')).toBe('tree\tdocs\t1\nfile\tfilm\t1');
+  expect((await printed('trees', 'docs')).split('\t').at(-1)).toBe(tree.split('\t').at(-1));
+  const output = join(work, 'film-again');
+  await printed('file', 'get', 'film', '-o', output);
+  expect(await digestOf(output)).toBe(await digestOf(film!));
+  expect(await printed('restore', place!, 'film@1')).toBe('file\tfilm\t2');
+  await printed('file', 'get', 'film', '-o', output);
+  expect(await digestOf(output)).not.toBe(await digestOf(film!));
+  expect((await run('restore', place!, 'nobody')).code).toBe(exitCodes.notFound);
+});
+
+it('lets only admins have the server collect nothing', async () => {
+  const client = connect(server.url, { user: 'ann', password });
+  const retention = await client.retention();
+  (await retention.holdParts())();
+  await expect(retention.holdParts({ all: true })).rejects.toMatchObject({ code: 'permission_denied' });
+  client.close();
+});
+
+it('refuses places that are none, and servers that have other names', async () => {
+  expect((await run('restore', join(work, 'nothing'))).code).toBe(exitCodes.notFound);
+  expect((await run('backup', docs!)).stderr).toContain('holds other things');
+  await printed('file', 'put', join(docs!, 'a.txt'));
+  expect((await run('restore', place!)).stderr).toContain('there are other names');
+});

@@ -1,0 +1,122 @@
+// Backups and restores that meet damage, or are interrupted.
+
+import { open, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { hashHex } from '../../../src/base/digest.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { connect } from '../../../src/client/connect.js';
+import { nodesOf } from '../../../src/format/tree/node-source.js';
+import { TreeReader } from '../../../src/format/tree/tree-reader.js';
+import { openPlace } from '../../../src/server/offline/backup/open-repository.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { openStoreIn, withDirectory } from '../../support/local-store.js';
+import { seededRandom } from '../../support/random.js';
+import { serve } from '../../support/served.js';
+
+/** A server with two large blobs, and a backup of it. */
+function withBackup(body: (parts: Awaited<ReturnType<typeof backUp>>) => Promise<void>): Promise<void> {
+  return withDirectory(async (work) => {
+    const { server, url } = await serve(undefined, { data: join(work, 'data') });
+    await backUp(work, url)
+      .then(body)
+      .finally(() => server.close());
+  });
+}
+
+async function backUp(work: string, url: string) {
+  const place = join(work, 'place');
+  const client = connect(url);
+  const blobs = await Promise.all(
+    [1, 2].map(async (seed) => (await client.put(seededRandom(seed).bytes(100_000))).digest),
+  );
+  client.close();
+  const run = (...args: string[]) => runCairn(args, { server: url });
+  await run('backup', place);
+  /** Removes the file of one blob in the place, and changes that of the other. */
+  const damage = async () => {
+    const entries = await readdir(join(place, 'large'), { recursive: true, withFileTypes: true });
+    const [removed, changed] = entries
+      .filter((entry) => entry.isFile())
+      .map((entry) => join(entry.parentPath, entry.name));
+    await rm(removed!);
+    const file = await open(changed!, 'r+');
+    await file.write('damage', 1000).finally(() => file.close());
+  };
+  return { work, place, blobs, run, damage };
+}
+
+it('copies again what the place has lost', () =>
+  withBackup(async ({ work, place, run, damage }) => {
+    await damage();
+    expect(await run('backup', place)).toMatchObject({
+      code: exitCodes.ok,
+      stderr: expect.stringContaining('2 blobs were damaged'),
+    });
+    expect(await run('backup', place, '--check')).toMatchObject({ code: exitCodes.ok });
+    expect(await run('restore', place, '--at', '1', '--data', join(work, 'restored'))).toMatchObject({
+      code: exitCodes.ok,
+    });
+  }));
+
+it.each([
+  ['backup --check', (place: string) => ['backup', place, '--check']],
+  ['fsck --repair', (place: string) => ['fsck', '--data', place, '--repair']],
+  ['restore', (place: string) => ['restore', place, '--data', `${place}-restored`]],
+])('%s names the damage, and leaves it for the next backup to repair', (_, command) =>
+  withBackup(async ({ place, blobs, run, damage }) => {
+    await damage();
+    const { code, stdout, stderr } = await run(...command(place));
+    expect(code).not.toBe(exitCodes.ok);
+    for (const { hash } of blobs) expect(stdout + stderr).toContain(hashHex(hash));
+    const store = await openStoreIn(place);
+    expect(store.damagedCount).toBe(2);
+    await store.close();
+  }),
+);
+
+it('deletes what an interrupted backup has left', () =>
+  withBackup(async ({ place, run }) => {
+    let opened = await openPlace(place, true);
+    await opened.begin();
+    const { digest } = await opened.store.write(Buffer.from('left over'), { part: true });
+    await opened.close();
+    await run('backup', place);
+    opened = await openPlace(place, false);
+    expect(await opened.store.stat([digest.hash])).toEqual([undefined]);
+    await opened.close();
+  }));
+
+it('does not serve a directory until its restore has finished', () =>
+  withBackup(async ({ work, place, run }) => {
+    const data = join(work, 'restored');
+    // A lost page of the metadata ends the restore after it has copied the blobs.
+    const opened = await openPlace(place, true);
+    const tree = await TreeReader.open(nodesOf(opened.store), (await opened.find()).tree);
+    for await (const item of tree.items({ path: 'metadata' })) {
+      if (item.kind === 'file') await opened.store.delete([item.digest.hash]);
+    }
+    await opened.close();
+    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.corrupt);
+    await expect(serve(undefined, { data })).rejects.toMatchObject({ code: 'failed_precondition' });
+    expect((await run('fsck', '--data', data)).stdout).toContain('a restore has not finished');
+    await run('backup', place);
+    expect((await run('restore', place, '--data', data)).code).toBe(exitCodes.ok);
+    await (await serve(undefined, { data })).server.close();
+  }));
+
+it('prunes nothing after the server has gone back behind a backup, until the operator accepts that', () =>
+  withBackup(async ({ place, run }) => {
+    const numbers = async () => (await run('backup', place, '--list')).stdout.match(/^\d+/gm);
+    expect((await run('backup', place, '--keep-last', '1')).code).toBe(exitCodes.ok);
+    // What a copy of the directory from before the second backup has.
+    await run('meta', 'put', 'retain/backups-count', '1');
+    for (let i = 0; i < 2; i++) {
+      const refused = await run('backup', place, '--keep-last', '1');
+      expect(refused).toMatchObject({ code: exitCodes.failed, stderr: expect.stringContaining('--at 2,') });
+    }
+    expect(await numbers()).toEqual(['4', '3', '2']);
+    expect((await run('backup', place, '--keep-last', '1', '--accept-rollback')).code).toBe(exitCodes.ok);
+    expect((await run('backup', place, '--keep-last', '1')).code).toBe(exitCodes.ok);
+    expect(await numbers()).toEqual(['6']);
+  }));

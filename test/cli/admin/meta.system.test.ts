@@ -1,0 +1,54 @@
+// The metadata moves from one engine to another by command.
+
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { etcdProgram, startEtcd } from '../../support/etcd.js';
+import { describeWith } from '../../support/shared.js';
+
+let directory: string;
+let server: CairnServerProcess;
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'cairn-meta-'));
+  server = await startCairnServer(['--data', join(directory, 'data'), '--node-id', 'here']);
+});
+afterAll(async () => {
+  await server.stop();
+  rmSync(directory, { recursive: true });
+});
+
+const meta = (args: readonly string[], input?: string | Uint8Array) =>
+  runCairn(['meta', ...args], { server: server.url, input });
+
+describeWith('from LevelDB to etcd', 'etcd', etcdProgram, (program) => {
+  it('everything moves, and what was there before goes', async () => {
+    const keys = { compares: [], success: [] as object[] };
+    for (let i = 0; i < 100; i++) keys.success.push({ kind: 'put', key: `move/${i}`, value: 'x'.repeat(i * 300) });
+    for (let i = 0; i < 3; i++) await meta(['txn'], JSON.stringify(keys).replaceAll('move/', `move/${i}/`));
+    const exported = join(directory, 'export');
+    const { bytes } = await meta(['export']);
+    writeFileSync(exported, bytes);
+
+    const cluster = await startEtcd(program, 1);
+    try {
+      const args = ['--meta', 'etcd', '--etcd', cluster.endpoints[0]!, '--data', join(directory, 'other')];
+      const other = await startCairnServer(args);
+      const there = (args: readonly string[]) => runCairn(['meta', ...args], { server: other.url });
+      try {
+        await there(['put', 'stray', 'gone']);
+        expect((await there(['import', exported])).stdout).toMatch(/^\d+ put, [1-9]\d* deleted\n$/);
+        const [, ...lines] = (await there(['export'])).stdout.split('\n');
+        expect(lines).toEqual(bytes.toString().split('\n').slice(1));
+        expect(JSON.parse((await there(['status', '--json'])).stdout)).toMatchObject({ engine: 'etcd', peers: [] });
+      } finally {
+        await other.stop();
+      }
+      // And a server that starts over it finds what it needs.
+      await (await startCairnServer(args)).stop();
+    } finally {
+      await cluster.stop();
+    }
+  });
+});

@@ -1,0 +1,67 @@
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import type { BlobStat, StatOptions } from '../../../src/base/blob-store.js';
+import type { BlobHash } from '../../../src/base/digest.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { connect } from '../../../src/client/connect.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { runCairn } from '../../support/cairn-process.js';
+import { withDirectory } from '../../support/local-store.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { seededRandom } from '../../support/random.js';
+import { serve } from '../../support/served.js';
+
+it('takes a store into a bucket and back, with all its names', () =>
+  withDirectory(async (directory) => {
+    const objects = new MemoryObjectStore();
+    const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects };
+    const old = await serve(undefined, { data: join(directory, 'old') });
+    const before = await serve(undefined, { data: join(directory, 'before'), bucket });
+    const random = seededRandom(1);
+    const film = random.bytes(3_000_000);
+    const files = new FileClient({ addresses: [old.url], retryCount: 0 });
+    const { file_id: fileId } = await files.upload('film', film);
+    const client = connect(old.url);
+    const blobs = [10, 1000, 2_000_000].map((size) => random.bytes(size));
+    const digests = await Promise.all(blobs.map(async (blob) => (await client.put(blob)).digest));
+
+    const move = (from: string, to: string) => runCairn(['move', to], { server: from });
+    expect(await move(old.url, before.url)).toMatchObject({ code: exitCodes.ok, stderr: '' });
+    await expect(client.put(random.bytes(100))).rejects.toThrow();
+    client.close();
+    await old.server.close();
+
+    const back = await serve(undefined, { data: join(directory, 'back') });
+    const moved = await move(before.url, back.url);
+    expect(moved).toMatchObject({ code: exitCodes.ok, stderr: '' });
+    await before.server.close();
+    const end = connect(back.url);
+    expect(await end.stat(digests.map(({ hash }) => hash))).toMatchObject(blobs.map(({ length: size }) => ({ size })));
+    expect(Buffer.compare(await new FileClient({ addresses: [back.url] }).download(fileId), film)).toBe(0);
+    // Moved again, there is nothing to do.
+    expect((await move(back.url, back.url)).code).toBe(exitCodes.usage);
+    end.close();
+    await back.server.close();
+  }));
+
+/** Says to whoever only looks that nothing is there. */
+class ForgetfulStore extends MemoryStore {
+  override async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+    return options.kept || options.held ? super.stat(hashes, options) : hashes.map(() => undefined);
+  }
+}
+
+it('leaves the old server as it was when it fails in the end', async () => {
+  const [old, other] = [await serve(new MemoryStore()), await serve(new ForgetfulStore())];
+  const client = connect(old.url);
+  await client.put(Buffer.from('hello'));
+  const cluster = await client.cluster();
+  const [node] = await cluster.nodes();
+  await cluster.order(node!.nodeId, 'draining');
+  expect((await runCairn(['move', other.url], { server: old.url })).stderr).toContain('has not arrived');
+  expect(await cluster.nodes()).toMatchObject([{ status: 'draining' }]);
+  await client.put(Buffer.from('bye'));
+  client.close();
+  await Promise.all([old.server.close(), other.server.close()]);
+});

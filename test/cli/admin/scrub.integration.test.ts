@@ -1,0 +1,67 @@
+// What an operator sees of the look at old blobs: nothing wrong, then a damaged disk, then a store that was mended.
+
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { type CairnServerProcess, runCairn, startCairnServer } from '../../support/cairn-process.js';
+import { seededRandom } from '../../support/random.js';
+
+const work = mkdtempSync(join(tmpdir(), 'cairn-scrub-'));
+const data = join(work, 'data');
+const film = join(work, 'film');
+let server: CairnServerProcess;
+
+const run = (args: string[]) => runCairn(args, { server: server.url });
+
+beforeAll(async () => {
+  writeFileSync(film, seededRandom(1).bytes(200_000));
+  server = await startCairnServer(['--data', data]);
+});
+afterAll(async () => {
+  await server.stop();
+  rmSync(work, { recursive: true });
+});
+
+it('finds damage, says what it hits, and forgets it when it is mended', async () => {
+  const { stdout: put } = await run(['file', 'put', film]);
+  const digest = (await run(['ls'])).stdout
+    .split('\n')
+    .find((line) => line.includes(' 200000'))!
+    .split(' ')[0]!;
+  expect(put).toContain('film');
+  expect((await run(['scrub'])).stdout).toBe('0 % of the store has been checked so far\nnothing is damaged\n');
+  expect((await run(['stat', '--checked', digest])).stdout).toBe(`${digest} 200000 -\n`);
+  const clean = await run(['scrub', '--now']);
+  expect(clean).toMatchObject({ code: exitCodes.ok, stderr: '' });
+  expect(clean.stdout).toMatch(/^all blobs have been checked since 20\S+Z\nnothing is damaged\n$/);
+  expect((await run(['stat', '--checked', digest])).stdout).toMatch(/ 200000 20\S+Z\n$/);
+
+  const [folder] = readdirSync(join(data, 'large'));
+  const [name] = readdirSync(join(data, 'large', folder!));
+  const path = join(data, 'large', folder!, name!);
+  const bytes = readFileSync(path);
+  bytes[70_000]! ^= 1;
+  writeFileSync(path, bytes);
+  const found = await run(['scrub', '--now']);
+  expect(found.code).toBe(exitCodes.unwell);
+  expect(found.stdout).toContain(
+    `${digest} damaged at bytes 65536-131071 of 200000; needed by version 1 of the file "film"\n`,
+  );
+  expect(found.stdout).toContain('\n1 blob is damaged on this server\n');
+  expect(server.stderr()).toContain('block 1 has a wrong checksum');
+  const json = JSON.parse((await run(['scrub', '--json'])).stdout);
+  expect(json.damaged).toEqual([
+    { digest, size: 200_000, ranges: ['65536:65536'], neededBy: 'version 1 of the file "film"' },
+  ]);
+  const status = await run(['status', '--json']);
+  expect(status.code).toBe(exitCodes.unwell);
+  expect(JSON.parse(status.stdout).problems).toEqual([expect.objectContaining({ code: 'damaged_blobs' })]);
+
+  await run(['put', film]);
+  expect(await run(['scrub'])).toMatchObject({
+    code: exitCodes.ok,
+    stdout: expect.stringMatching(/\nnothing is damaged\n$/),
+  });
+});

@@ -1,0 +1,133 @@
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { applyConfigFile } from '../../../src/cli/serve/config-file.js';
+import { addServeCommand } from '../../../src/cli/serve/serve.js';
+import { projectRoot } from '../../support/project-root.js';
+
+let directory: string;
+let path: string;
+
+beforeEach(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-config-'));
+  path = join(directory, 'cairn.toml');
+});
+
+afterEach(() => rm(directory, { recursive: true }));
+
+/** The settings of `cairn serve` with these flags, without and with the file. */
+async function settings(text: string | Uint8Array, flags: readonly string[] = []): Promise<Record<string, unknown>> {
+  await writeFile(path, text);
+  const program = new Command();
+  addServeCommand(program);
+  const [serve] = program.commands;
+  serve!.exitOverride().action(() => {});
+  program.parse(['serve', ...flags], { from: 'user' });
+  applyConfigFile(serve!, path);
+  return serve!.opts();
+}
+
+it('says what the same flags say, each of them', async () => {
+  const program = new Command();
+  addServeCommand(program);
+  const values: Record<string, string | number | boolean | string[]> = {
+    listen: ['127.0.0.1:1', 'grpc=[::1]:2'],
+    data: 'some "where"',
+    'index-memory': '2GiB',
+    'max-size': 1_000_000,
+    keep: '2h',
+    'slow-calls': '5s',
+    'cache-size': '1GiB',
+    gateway: 'bazel,turbo',
+    chunking: 'fixed:1MiB',
+    advertise: '10.0.0.1:9000',
+    'node-id': 'm1',
+    'peer-listen': '127.0.0.1:3',
+    peers: 'm1=a:1,m2=b:2',
+    join: ['a:1', 'b:2'],
+    'cors-origin': ['https://a', 'https://b'],
+    'negotiate-concurrency': 3,
+    'recommended-concurrency': 4,
+    workers: 0,
+    'drain-seconds': 5,
+    'allow-registration': 'writer',
+  };
+  const lines: string[] = [];
+  const flags: string[] = [];
+  for (const { long, required, argChoices } of program.commands[0]!.options) {
+    if (long === '--config') continue;
+    const name = long!.slice(2);
+    const value = values[name] ?? argChoices?.[1] ?? (required ? 'text' : true);
+    lines.push(`${name} = ${JSON.stringify(value)}`);
+    flags.push(...(value === true ? [long!] : [value].flat().map((each) => `${long}=${each}`)));
+  }
+  expect(await settings(lines.join('\n'))).toEqual(await settings('', flags));
+});
+
+it('yields to the command line', async () => {
+  const text = 'workers = 3\nlisten = "127.0.0.1:1"\ninsecure = false\nno-lane = true\n';
+  const said = await settings(text, ['--listen', '127.0.0.1:2', '--insecure']);
+  expect(said).toEqual({
+    listen: [{ face: 'all', host: '127.0.0.1', port: 2 }],
+    workers: 3,
+    insecure: true,
+    lane: false,
+    ui: true,
+  });
+});
+
+it.each([
+  { text: '\n# where\ndatta = "x"', wrong: ["3: unknown option '--datta' (Did you mean --data?)"] },
+  { text: 'data = 5', wrong: ['1: data must be a text in quotes'] },
+  { text: 'workers = true', wrong: ['1: workers must be a number or a text in quotes'] },
+  { text: 'workers = "many"', wrong: [/^1: option '--workers <count>' argument 'many' is invalid/] },
+  { text: 'insecure = "yes"', wrong: ['1: insecure must be true or false'] },
+  { text: 'data = ["a", "b"]', wrong: ['1: data must be a text in quotes'] },
+  { text: 'listen = [\n  "127.0.0.1:1",\n]\njoin = [1]', wrong: [/^4: join must be a text in quotes, or a list/] },
+  { text: 'role = "slave"\n\n[raft]\nx = 1', wrong: [/^1: .*master, data, both/, /^3: .*--raft/, /^4: .*--x/] },
+  { text: 'config = "x"\nhelp = true\n"" = 1\n"data=x" = 1', wrong: [/--config/, /--help/, /""/, /data=x/] },
+  { text: 'data = "a"\ndata = "b"', wrong: [/^2: /] },
+  { text: 'workers = 1\ndata = x', wrong: [/^2: /] },
+])('names the line of what is wrong: $text', async ({ text, wrong }) => {
+  const error = (await settings(text).catch((reason) => reason)) as Error;
+  expect(error).toMatchObject({ code: 'invalid_argument' });
+  const lines = error.message.split('\n').map((line) => line.replace(`${path}:`, ''));
+  expect(lines).toEqual(wrong.map((each) => (typeof each === 'string' ? each : expect.stringMatching(each))));
+});
+
+it('understands the example of the manual', async () => {
+  const page = await readFile(join(projectRoot, 'docs/OPERATING.md'), 'utf8');
+  const [, example] = /```toml\n([^`]*)```/.exec(page)!;
+  expect(await settings(example!)).toMatchObject({ data: '/var/lib/cairn' });
+});
+
+it('refuses a file that is not there', () => {
+  expect(() => applyConfigFile(new Command(), join(directory, 'none'))).toThrow(/none cannot be read/);
+});
+
+const french = '# réglages\r\ndata = "données"\r\n';
+
+it.each([
+  { name: 'UTF-8 with a byte order mark', bytes: Buffer.from(`\ufeff${french}`) },
+  { name: 'UTF-16LE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le') },
+  { name: 'UTF-16BE', bytes: Buffer.from(`\ufeff${french}`, 'utf16le').swap16() },
+  { name: 'Windows-1252 in a comment alone', bytes: Buffer.from('# réglages\ndata = "donn\\u00e9es"', 'latin1') },
+])('reads $name', async ({ bytes }) => {
+  expect(await settings(bytes)).toMatchObject({ data: 'données' });
+});
+
+it.each([
+  { name: 'Windows-1252 in a value', bytes: Buffer.from(french, 'latin1'), says: /:2: the value of data.*not UTF-8/ },
+  { name: 'UTF-16 without a byte order mark', bytes: Buffer.from(french, 'utf16le'), says: /UTF-16 without/ },
+])('refuses $name, and names the cause', async ({ bytes, says }) => {
+  await expect(settings(bytes)).rejects.toThrow(says);
+});
+
+it('expands ~ in paths, and nowhere else', async () => {
+  expect(await settings('data = "~/cairn"\netcd-prefix = "~/cairn"')).toMatchObject({
+    data: join(homedir(), 'cairn'),
+    etcdPrefix: '~/cairn',
+  });
+});

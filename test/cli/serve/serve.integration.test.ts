@@ -1,0 +1,121 @@
+import { once } from 'node:events';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { systemRandom } from '../../../src/base/random.js';
+import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
+import { nodeFileSystem } from '../../../src/lib/log/node-file-system.js';
+import { openStoreFile } from '../../../src/store/cas/store-file.js';
+import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
+
+let directory: string;
+
+beforeEach(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-serve-test-'));
+});
+
+afterEach(async () => {
+  await rm(directory, { recursive: true, force: true });
+});
+
+describe('serve', () => {
+  it.each(['SIGTERM', 'SIGINT'] as const)('prints one line when ready and ends well on %s', async (signal) => {
+    const server = await startCairnServer(['--data', join(directory, 'data')], { ownProcess: true });
+    expect((await fetch(`${server.url}/healthz`)).status).toBe(200);
+    expect(server.stdout()).toMatch(/^listening on http:\/\/127\.0\.0\.1:\d+\n$/);
+    await expect.poll(() => server.stderr()).toContain(`--server ${server.url}`);
+    expect(await server.stop(signal)).toBe(exitCodes.ok);
+    expect(server.stdout().split('\n')).toHaveLength(2);
+  });
+
+  it('prints a line for each listener, in order', async () => {
+    const server = await startCairnServer([
+      ...['--listen', 'grpc=127.0.0.1:0', '--listen', 'http=127.0.0.1:0', '--data', join(directory, 'data')],
+      ...['--durability', 'memory', '--advertise', '127.0.0.1:9', '--allow-host', 'cairn.test'],
+      ...['--cors-origin', 'https://a.example', '--cors-origin', 'https://b.example'],
+      ...['--transport-tokens', 'required', '--log-level', 'silent', '--drain-seconds', '1'],
+    ]);
+    const urls = () => [...server.stdout().matchAll(/^listening on (http:\S+)$/gm)].map(([, url]) => url!);
+    await expect.poll(urls).toHaveLength(2);
+    const [grpc, http] = urls() as [string, string];
+    expect((await fetch(`${http}/healthz`)).status).toBe(200);
+    const preflight = await fetch(`${http}/blobs`, {
+      method: 'OPTIONS',
+      headers: { origin: 'https://b.example', 'access-control-request-method': 'POST' },
+    });
+    expect(preflight.headers.get('access-control-allow-origin')).toBe('https://b.example');
+    expect(await runCairn(['put', '-', '--server', grpc], { input: new Uint8Array(300_000) })).toMatchObject({
+      code: 0,
+    });
+    expect(await server.stop()).toBe(exitCodes.ok);
+  });
+
+  it('does what its configuration file says, or says what is wrong with that', async () => {
+    const file = join(directory, 'cairn.toml');
+    await writeFile(file, `data = ${JSON.stringify(join(directory, 'named'))}\nno-lane = true\n`);
+    const server = await startCairnServer(['--config', file]);
+    expect(await server.stop()).toBe(exitCodes.ok);
+    expect(await nodeFileSystem.list(join(directory, 'named'))).toContain('CAIRN');
+    await writeFile(file, 'data = 1\nnolane = true\n');
+    const refused = await runCairn(['serve', '--config', file]);
+    expect(refused).toMatchObject({ code: exitCodes.usage, stdout: '' });
+    expect(refused.stderr).toMatch(/^cairn: \S+:1: .*\n\S+:2: .*--no-lane\?\)\n$/);
+  });
+
+  it('says in one line what it could not open', async () => {
+    const data = join(directory, 'data');
+    await (await openStoreFile({ fs: nodeFileSystem, directory: data, random: systemRandom })).release();
+    // Opened last, when much else is open already.
+    await writeFile(join(data, 'staging'), '');
+    const ended = await runCairn(['serve', '--listen', '127.0.0.1:0', '--data', data], { ownProcess: true });
+    expect(ended).toMatchObject({ code: exitCodes.failed, stdout: '' });
+    expect(ended.stderr).toMatch(/^cairn: .*staging.*\n$/);
+  });
+
+  it('says what to install where LevelDB has no build', async () => {
+    const preload = join(directory, 'no-builds.cjs');
+    await writeFile(preload, 'process.dlopen = () => { throw new Error("no build for this system"); };');
+    const options = { ownProcess: true, env: { NODE_OPTIONS: `--require ${preload}` } };
+    const ended = await runCairn(['serve', '--listen', '127.0.0.1:0', '--data', join(directory, 'data')], options);
+    expect(ended).toMatchObject({ code: exitCodes.failed, stdout: '' });
+    expect(ended.stderr).toMatch(/^cairn: .*npm rebuild.*\n$/);
+  });
+
+  it('waits for an etcd that is not ready yet', async () => {
+    let attempts = 0;
+    const etcd = createServer((socket) => socket.destroy()).on('connection', () => attempts++);
+    await once(etcd.listen(0, '127.0.0.1'), 'listening');
+    const { port } = etcd.address() as AddressInfo;
+    const flags = ['--listen', '127.0.0.1:0', '--data', join(directory, 'data'), '--workers', '0', '--meta', 'etcd'];
+    const child = spawnCairn(['serve', ...flags, '--etcd', `http://127.0.0.1:${port}`]);
+    const ended = finished(child);
+    await expect.poll(() => attempts).toBeGreaterThan(2);
+    child.kill();
+    expect(await ended).toMatchObject({ code: exitCodes.ok, stderr: '' });
+    etcd.close();
+  });
+
+  it('refuses what it cannot serve, in words', async () => {
+    const data = join(directory, 'data');
+    const exposed = await runCairn(['serve', '--listen', '0.0.0.0:0', '--data', data]);
+    expect(exposed).toMatchObject({ code: exitCodes.failed, stdout: '' });
+    expect(exposed.stderr).toContain('--insecure');
+    const server = await startCairnServer(['--data', data]);
+    const taken = await runCairn(['serve', '--listen', new URL(server.url).host, '--data', join(directory, 'other')]);
+    expect(taken).toMatchObject({ code: exitCodes.failed, stdout: '' });
+    await server.stop();
+    for (const flags of [
+      ['--durability', 'wishful'],
+      ['--advertise', 'name:1'],
+      ['--negotiate-concurrency', '0'],
+      ['--cors-origin', 'a.example'],
+      ['--drain-seconds', '99999999999'],
+      ['--node-id', ''],
+      ['--data', ''],
+    ]) {
+      expect((await runCairn(['serve', '--data', data, ...flags])).code).toBe(exitCodes.usage);
+    }
+  });
+});

@@ -1,0 +1,148 @@
+// Verified reads, from honest servers and from some that lie.
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { toDigest } from '../../../src/base/digest.js';
+import type { BlobClient } from '../../../src/client/blob-client.js';
+import { checkedSlice, provenRange } from '../../../src/client/blobs/proven-range.js';
+import { connect as connectPage } from '../../../src/client/browser/connect.js';
+import { connect } from '../../../src/client/client.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { type CuttingProxy, startCuttingProxy } from '../../support/cutting-proxy.js';
+import { flipInSevens } from '../../support/flip-in-sevens.js';
+import { seededRandom } from '../../support/random.js';
+import { type Served, serve, WatchedStore } from '../../support/served.js';
+import { openSlice, sliceOf } from '../../support/slices.js';
+
+/** What came, and the code of the error that it ended with. */
+async function read(pieces: AsyncIterable<Uint8Array>): Promise<{ readonly bytes: Buffer; readonly code: unknown }> {
+  const all: Uint8Array[] = [];
+  try {
+    for await (const piece of pieces) all.push(piece.slice());
+    return { bytes: Buffer.concat(all), code: undefined };
+  } catch (error) {
+    return { bytes: Buffer.concat(all), code: (error as { code?: unknown }).code };
+  }
+}
+
+describe('a slice', () => {
+  const blob = seededRandom(4).bytes(100_000);
+  const digest = digestBlob(blob);
+  const range = { start: 20_000, end: 90_000 };
+
+  const lies: { name: string; tell: (slice: Uint8Array) => Uint8Array; code?: string; provenBytes?: number }[] = [
+    { name: 'is refused when its last byte is wrong', tell: (slice) => flipped(slice, slice.length - 1) },
+    { name: 'is refused when a parent is wrong', tell: (slice) => flipped(slice, 8), provenBytes: 0 },
+    { name: 'is refused when it ends early', tell: (slice) => slice.subarray(0, -1) },
+    {
+      name: 'is refused when it goes on',
+      tell: (slice) => Buffer.concat([slice, Buffer.from('x')]),
+      provenBytes: 70_000,
+    },
+    { name: 'is refused when it is empty', tell: () => new Uint8Array(0), provenBytes: 0 },
+    {
+      name: 'of another size is of another blob',
+      tell: (slice) => flipped(slice, 0),
+      code: 'not_found',
+      provenBytes: 0,
+    },
+  ];
+  it.each(lies)('$name', async ({ tell, code = 'corrupt', provenBytes = 65_536 + 16_384 - 20_000 }) => {
+    const slice = tell(await sliceOf(blob, range));
+    async function* readSlice() {
+      for (let at = 0; at < slice.length; at += 1000) yield slice.subarray(at, at + 1000);
+    }
+    const proven = await read(provenRange(readSlice, digest, range, undefined));
+    expect({ code: proven.code, length: proven.bytes.length }).toEqual({ code, length: provenBytes });
+    expect(proven.bytes.equals(blob.subarray(range.start, range.start + provenBytes))).toBe(true);
+    expect((await read(checkedSlice(readSlice, digest, range, undefined))).code).toBe(code);
+  });
+
+  function flipped(slice: Uint8Array, at: number): Uint8Array {
+    const changed = slice.slice();
+    changed[at]! ^= 1;
+    return changed;
+  }
+});
+
+describe.each<{ name: string; open: (url: string) => BlobClient }>([
+  { name: 'the client for Node', open: connect },
+  { name: 'the client for pages', open: connectPage },
+])('$name', ({ open }) => {
+  const blob = new Uint8Array(3_000_000).fill(7);
+  const digest = digestBlob(blob);
+  let served: Served;
+  let proxy: CuttingProxy;
+  let client: BlobClient;
+
+  beforeAll(async () => {
+    const store = new WatchedStore();
+    await store.write(blob);
+    served = await serve(store);
+    proxy = await startCuttingProxy(served.url);
+    client = open(proxy.url);
+  });
+  afterAll(async () => {
+    client.close();
+    await proxy.close();
+    await served.server.close();
+  });
+
+  it.each([
+    { name: 'a whole blob', range: { start: 0 } },
+    { name: 'a part', range: { start: 5, length: 100_000 } },
+    { name: 'the last byte', range: { start: 2_999_999 } },
+    { name: 'that the blob has an end', range: { start: 3_000_000 } },
+    { name: 'nothing in the middle', range: { start: 9, length: 0 } },
+  ])('proves $name', async ({ range }) => {
+    const { bytes, code } = await read(client.get(digest.hash, { ...range, verify: true }));
+    expect(code).toBeUndefined();
+    const { start, length = blob.length } = range;
+    expect(bytes.equals(blob.subarray(start, start + length))).toBe(true);
+    const slice = await read(client.slice(digest, range));
+    const { proven, failure } = openSlice([slice.bytes], digest.hash, { start, end: start + length });
+    expect(failure).toBeUndefined();
+    expect(bytes.equals(proven)).toBe(true);
+  });
+
+  it('says what is not there', async () => {
+    const absent = digestBlob(new Uint8Array(9));
+    expect((await read(client.get(absent, { verify: true }))).code).toBe('not_found');
+    expect((await read(client.get(toDigest(digest.hash, 10), { verify: true }))).code).toBe('not_found');
+    expect((await read(client.get(digest, { start: 3_000_001, verify: true }))).code).toBe('out_of_range');
+  });
+
+  it('refuses a bit that was changed on the way, and what comes after it', async () => {
+    proxy.alter = flipInSevens(1_500_000);
+    const part = { start: 10, length: 2_900_000 };
+    const believed = await read(client.get(digest, part));
+    expect([believed.code, believed.bytes.length]).toEqual([undefined, part.length]);
+    expect(believed.bytes.every((byte) => byte === 7)).toBe(false);
+    proxy.alter = flipInSevens(1_500_000);
+    const { bytes, code } = await read(client.get(digest, { ...part, verify: true }));
+    expect(code).toBe('corrupt');
+    expect(bytes.length).toBeGreaterThan(1_000_000);
+    expect(bytes.length).toBeLessThan(1_500_000);
+    expect(bytes.every((byte) => byte === 7)).toBe(true);
+    proxy.alter = () => {};
+  });
+});
+
+it('goes on with a verified download where the connection broke', async () => {
+  const blob = seededRandom(5).bytes(6_000_000);
+  const store = new WatchedStore();
+  const { digest } = await store.write(blob);
+  const served = await serve(store);
+  const proxy = await startCuttingProxy(served.url);
+  const client = connect(proxy.url);
+  try {
+    proxy.cutAfterBytes = 2_000_000;
+    const { bytes, code } = await read(client.get(digest, { start: 77, verify: true }));
+    expect(code).toBeUndefined();
+    expect(bytes.equals(blob.subarray(77))).toBe(true);
+    expect(proxy.connectionCount).toBeGreaterThan(2);
+  } finally {
+    client.close();
+    await proxy.close();
+    await served.server.close();
+  }
+});

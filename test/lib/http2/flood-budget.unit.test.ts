@@ -1,0 +1,24 @@
+import { describe, expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { Patience } from '../../../src/lib/http2/flood-budget.js';
+import { errorCodes } from '../../../src/lib/http2/protocol.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+describe('Patience', () => {
+  it('is used up by many frames at once, and comes back with time', () => {
+    const clock = new ManualClock();
+    const patience = new Patience(clock);
+    const calm = expect.objectContaining({ code: errorCodes.enhanceYourCalm });
+    const spend = (frames: number) => {
+      for (let i = 0; i < frames; i++) patience.spend();
+    };
+    spend(limits.idleFramesCountMax);
+    expect(() => spend(1)).toThrow(calm);
+    clock.advance(1000);
+    spend(limits.idleFramesPerSecondMax - 1);
+    expect(() => spend(1)).toThrow(calm);
+    clock.advance(1e9);
+    spend(limits.idleFramesCountMax);
+    expect(() => spend(limits.idleFramesCountMax)).toThrow(calm);
+  });
+});

@@ -1,0 +1,17 @@
+import type { Socket } from 'node:net';
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { FrameWriter } from '../../../src/lib/http2/frame-writer.js';
+import { frameTypes } from '../../../src/lib/http2/protocol.js';
+
+it.each([
+  { name: 'all of a buffer for frames that leave at once', waiting: 0, bytes: limits.frameBufferBytes },
+  { name: 'no more than their own bytes for frames that wait behind others', waiting: 1, bytes: 17 },
+])('holds $name', ({ waiting, bytes }) => {
+  const written: Uint8Array[] = [];
+  const socket = { writableLength: waiting, write: (piece: Uint8Array) => written.push(piece) };
+  const writer = new FrameWriter(socket as unknown as Socket);
+  writer.frame(frameTypes.ping, 0, 0, new Uint8Array(8));
+  writer.send();
+  expect(written.map(({ buffer }) => buffer.byteLength)).toEqual([bytes]);
+});

@@ -1,0 +1,173 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { LevelDb, type LevelDbOptions } from '../../../src/lib/leveldb/level-db.js';
+import { LevelDisk, type LevelFault } from '../../support/failing-level.js';
+import { itRandom } from '../../support/it-random.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+let directory: string;
+let disk: LevelDisk;
+let clock: ManualClock;
+
+beforeEach(() => {
+  directory = join(mkdtempSync(join(tmpdir(), 'cairn-level-')), 'db');
+  disk = new LevelDisk();
+  clock = new ManualClock();
+});
+afterEach(() => rmSync(join(directory, '..'), { recursive: true }));
+
+const open = (options: LevelDbOptions = {}) =>
+  LevelDb.open(directory, 'the rows', { clock, create: disk.create, ...options });
+const put = (db: LevelDb, key: string, value: string) => db.write((set) => set(Buffer.from(key), Buffer.from(value)));
+const codeOf = (work: Promise<unknown>) => work.then(() => 'ok', errorCode);
+
+function failOnce(fault: LevelFault): void {
+  disk.inject = () => {
+    disk.inject = () => undefined;
+    return fault;
+  };
+}
+
+async function contents(db: LevelDb): Promise<string> {
+  const rows = await db.list({ gte: new Uint8Array(0) }, 1000);
+  return rows.map(([key, value]) => `${Buffer.from(key)}=${Buffer.from(value)}`).join(' ');
+}
+
+async function restarted(db: LevelDb): Promise<string> {
+  await db.close();
+  const again = await open();
+  const found = await contents(again);
+  await again.close();
+  return found;
+}
+
+const faults: readonly LevelFault[] = ['torn', 'whole', 'background'];
+
+describe.each(faults)('a write that fails, %s,', (fault) => {
+  it('is made after all when it fails once, and nothing that follows is lost', async () => {
+    const makeRoom = vi.fn(async () => {});
+    const db = await open({ makeRoom });
+    await put(db, 'a', '1');
+    failOnce(fault);
+    await Promise.all([put(db, 'b', '2'), put(db, 'c', '3')]);
+    expect(makeRoom).toHaveBeenCalledTimes(1);
+    expect(await contents(db)).toBe('a=1 b=2 c=3');
+    expect(await restarted(db)).toBe('a=1 b=2 c=3');
+  });
+
+  it('leaves nothing when it is refused, and the next that can be is made', async () => {
+    const db = await open();
+    await put(db, 'a', '1');
+    disk.inject = () => fault;
+    expect(await codeOf(put(db, 'a', '2'))).toBe('no_space');
+    expect(await codeOf(put(db, 'b', '2'))).toBe('no_space');
+    expect(await contents(db)).toBe('a=1');
+    disk.inject = () => undefined;
+    clock.advance(limits.diskRetryMilliseconds);
+    await put(db, 'c', '3');
+    expect(await contents(db)).toBe('a=1 c=3');
+    expect(await restarted(db)).toBe('a=1 c=3');
+  });
+});
+
+describe('a database whose write has failed', () => {
+  it('is well again by itself, and says so', async () => {
+    const onTrouble = vi.fn();
+    const db = await open({ onTrouble });
+    disk.inject = () => 'torn';
+    await codeOf(put(db, 'a', '1'));
+    expect(onTrouble).toHaveBeenLastCalledWith(expect.objectContaining({ code: 'no_space' }));
+    disk.inject = () => undefined;
+    clock.advance(limits.diskRetryMilliseconds);
+    await expect.poll(() => onTrouble).toHaveBeenLastCalledWith(undefined);
+    await db.close();
+  });
+
+  it('is read again once there is room, when it was closed and could not be opened', async () => {
+    const db = await open();
+    await put(db, 'a', '1');
+    disk.inject = () => 'torn';
+    disk.isFull = true;
+    expect(await codeOf(put(db, 'b', '2'))).toBe('no_space');
+    expect(await codeOf(contents(db))).toBe('no_space');
+    disk.isFull = false;
+    disk.inject = () => undefined;
+    clock.advance(limits.diskRetryMilliseconds);
+    await put(db, 'c', '3');
+    expect(await restarted(db)).toBe('a=1 c=3');
+  });
+
+  it('waits for those who read in several steps', async () => {
+    const db = await open();
+    await db.write((set) => {
+      for (const key of 'abc') set(Buffer.from(key), Buffer.from('1'));
+    });
+    const cursor = db.cursor({ gte: new Uint8Array(0) });
+    await cursor.next(1);
+    failOnce('torn');
+    const written = put(db, 'd', '1');
+    expect((await cursor.next(10)).map(([key]) => String(Buffer.from(key)))).toEqual(['b', 'c']);
+    expect(disk.openings).toBe(1);
+    await cursor.close();
+    await written;
+    expect(disk.openings).toBe(2);
+    await db.close();
+  });
+
+  it('takes nothing more when it has lost what was answered', async () => {
+    const db = await open();
+    await put(db, 'a', '1');
+    await put(db, 'a', '2');
+    disk.inject = () => 'torn';
+    disk.forgets = true;
+    expect(await codeOf(put(db, 'b', '1'))).toBe('corrupt');
+    disk.inject = () => undefined;
+    clock.advance(limits.diskRetryMilliseconds);
+    expect(await codeOf(put(db, 'c', '1'))).toBe('corrupt');
+    expect(await codeOf(contents(db))).toBe('corrupt');
+    await db.close();
+  });
+});
+
+itRandom('holds what was answered and nothing else, whatever fails', 2, async (random) => {
+  const oracle = new Map<string, string>();
+  const expected = () =>
+    [...oracle]
+      .sort()
+      .map(([key, value]) => `${key}=${value}`)
+      .join(' ');
+  let db = await open();
+  disk.inject = () => (random.chance(0.15) ? random.pick(faults) : undefined);
+  for (let step = 0; step < 40; step++) {
+    const changes = Array.from({ length: random.between(1, 5) }, () => ({
+      key: random.pick([...'abcdefgh']),
+      value: random.chance(0.3) ? undefined : `${step}`,
+    }));
+    disk.isFull = random.chance(0.1);
+    const written = await codeOf(
+      db.write((set) => {
+        for (const { key, value } of changes)
+          set(Buffer.from(key), value === undefined ? undefined : Buffer.from(value));
+      }),
+    );
+    disk.isFull = false;
+    if (written === 'ok') {
+      for (const { key, value } of changes) value === undefined ? oracle.delete(key) : oracle.set(key, value);
+    }
+    if (random.chance(0.5)) clock.advance(limits.diskRetryMilliseconds);
+    const found = await contents(db).catch(errorCode);
+    if (found !== 'no_space') expect(found, `step ${step}`).toBe(expected());
+  }
+  disk.inject = () => undefined;
+  clock.advance(limits.diskRetryMilliseconds);
+  await db.write(() => {});
+  await db.close();
+  db = await open();
+  expect(await contents(db)).toBe(expected());
+  await db.close();
+  rmSync(directory, { recursive: true });
+});

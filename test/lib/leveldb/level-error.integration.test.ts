@@ -1,0 +1,76 @@
+import fs from 'node:fs';
+import { mkdtemp, rm, unlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Level } from 'level';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { levelError } from '../../../src/lib/leveldb/level-error.js';
+
+let directory: string;
+
+beforeEach(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-level-error-'));
+});
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await rm(directory, { recursive: true });
+});
+
+const codeOf = (error: unknown) => levelError(error, 'the database').code;
+
+function systemError(code: string): Error {
+  return Object.assign(new Error(`${code}: in some words`), { code, syscall: 'open' });
+}
+
+describe('an error of LevelDB', () => {
+  it.each([
+    // What glibc, musl and macOS call EIO, EMFILE and EACCES, and words that none of them has.
+    'Input/output error',
+    'I/O error',
+    'Too many open files',
+    'No file descriptors available',
+    'Permission denied',
+    'Zugriff verweigert',
+  ])('that says "%s" is trouble of the machine, not damage', (words) => {
+    expect(codeOf(new Error(`IO error: ${directory}/000012.log: ${words}`))).toBe('storage');
+    expect(codeOf(new Error(`IO error: ${directory}/MANIFEST-000002: ${words}`))).toBe('storage');
+    expect(fs.readdirSync(directory)).toEqual([]);
+  });
+
+  it.each([
+    { system: 'ENOSPC', code: 'no_space' },
+    { system: 'EDQUOT', code: 'no_space' },
+    { system: 'EIO', code: 'storage' },
+  ])('is $code where the disk answers a write with $system', ({ system, code }) => {
+    vi.spyOn(fs, 'writeFileSync').mockImplementation(() => {
+      throw systemError(system);
+    });
+    expect(codeOf(new Error(`IO error: ${directory}/000012.ldb: whatever words`))).toBe(code);
+  });
+
+  it('is damage where a file is missing or wrong', async () => {
+    const open = async () => {
+      const db = new Level(directory);
+      await db.open().finally(() => db.close());
+    };
+    const failure = () => open().then(() => 'no error', codeOf);
+    await open();
+    const manifest = fs.readdirSync(directory).find((name) => name.startsWith('MANIFEST-'))!;
+    await writeFile(join(directory, manifest), '');
+    expect(await failure()).toBe('corrupt');
+    await unlink(join(directory, manifest));
+    expect(await failure()).toBe('corrupt');
+    for (const current of ['MANI/EST-000002\n', 'MANI\0EST-000002\n', '\0', 'MANIFEST-000002: none\n']) {
+      await writeFile(join(directory, 'CURRENT'), current);
+      expect(await failure(), current).toBe('corrupt');
+    }
+  });
+});
+
+it.each([
+  { system: 'ENOSPC', code: 'no_space' },
+  { system: 'EMFILE', code: 'overloaded' },
+  { system: 'EROFS', code: 'storage' },
+])('an error that Node has met beside LevelDB goes by its code: $system is $code', ({ system, code }) => {
+  expect(codeOf(systemError(system))).toBe(code);
+});

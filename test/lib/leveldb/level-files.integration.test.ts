@@ -1,0 +1,93 @@
+// Against databases that LevelDB itself has written, with tables and logs of several blocks.
+
+import { cp, mkdtemp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { LevelDb } from '../../../src/lib/leveldb/level-db.js';
+import { checkLevelFiles, cutChanges, damagedChanges } from '../../../src/lib/leveldb/level-files.js';
+import { itRandom } from '../../support/it-random.js';
+import { seededRandom } from '../../support/random.js';
+
+let root: string;
+let sound: string;
+
+async function fill(directory: string, rounds: number): Promise<void> {
+  const random = seededRandom(rounds);
+  const db = await LevelDb.open(directory, 'test');
+  for (let round = 0; round < rounds; round++) {
+    await db.write((set) => {
+      for (let i = 0; i < 200; i++) {
+        // Some of it can be compressed.
+        const value = random.chance(0.5) ? Buffer.alloc(200, `${i} `) : random.bytes(200);
+        set(Buffer.from(`key ${random.below(5000)}`), value);
+      }
+    });
+  }
+  await db.close();
+}
+
+beforeAll(async () => {
+  root = await mkdtemp(join(tmpdir(), 'cairn-level-files-'));
+  sound = join(root, 'sound');
+  // The second opening makes a table of what the first has left in a log.
+  await fill(sound, 5);
+  await fill(sound, 3);
+});
+afterAll(() => rm(root, { recursive: true }));
+
+it('finds nothing wrong with what LevelDB has written', async () => {
+  const names = (await readdir(sound)).map((name) => name.replace(/\d+/, ''));
+  expect(names).toEqual(expect.arrayContaining(['.ldb', '.log', 'MANIFEST-', 'CURRENT']));
+  for (const wasClosed of [true, false]) expect(await checkLevelFiles(sound, wasClosed)).toEqual([]);
+});
+
+itRandom('finds any byte that has changed', 50, async (random) => {
+  const names = (await readdir(sound)).filter((name) => !/^LO/.test(name));
+  const path = join(sound, random.pick(names));
+  const bytes = await readFile(path);
+  // The ends of files have the most structure.
+  const at = random.chance(0.3) ? Math.max(0, bytes.length - 1 - random.below(60)) : random.below(bytes.length);
+  const changed = Buffer.from(bytes);
+  changed[at]! ^= 1 << random.below(8);
+  await writeFile(path, changed);
+  const flaws = await checkLevelFiles(sound, true);
+  await writeFile(path, bytes);
+  expect(
+    flaws.map((flaw) => flaw.path),
+    `${path} at ${at}`,
+  ).toEqual([path]);
+});
+
+it('takes a change that was torn for no damage, and one in front of others for damage', async () => {
+  const killed = join(root, 'killed');
+  await cp(sound, killed, { recursive: true });
+  const log = join(killed, (await readdir(killed)).find((name) => name.endsWith('.log'))!);
+  const bytes = await readFile(log);
+  await truncate(log, bytes.length - 10);
+  expect(await checkLevelFiles(killed, false)).toEqual([]);
+  expect(await checkLevelFiles(killed, true)).toHaveLength(1);
+  bytes[100]! ^= 1;
+  await writeFile(log, bytes);
+  const flaw = { path: log, what: 'its record at 0 is damaged', at: 0 };
+  expect(await checkLevelFiles(killed, false)).toEqual([flaw]);
+  expect(await damagedChanges(killed)).toEqual(flaw);
+});
+
+it('refuses a database whose changes are damaged, until they are cut off', async () => {
+  const damaged = join(root, 'damaged');
+  const write = (db: LevelDb, number: number) => db.write((set) => set(Buffer.from('key'), Buffer.of(number)));
+  const open = () => LevelDb.open(damaged, 'the rows');
+  const first = await open();
+  for (let number = 1; number <= 9; number++) await write(first, number);
+  await first.close();
+  const log = join(damaged, (await readdir(damaged)).find((name) => name.endsWith('.log'))!);
+  const bytes = await readFile(log);
+  bytes[Math.floor((bytes.length * 5.5) / 9)]! ^= 1;
+  await writeFile(log, bytes);
+  await expect(open()).rejects.toMatchObject({ code: 'corrupt', message: expect.stringContaining('.log') });
+  await cutChanges(damaged);
+  const again = await open();
+  expect(await again.getMany([Buffer.from('key')])).toEqual([Buffer.of(5)]);
+  await again.close();
+});

@@ -1,0 +1,107 @@
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { CairnError, errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { systemRandom } from '../../../src/base/random.js';
+import { DiskReserve } from '../../../src/lib/log/disk-reserve.js';
+import { FaultFileSystem } from '../../support/fault-file-system.js';
+
+const capacity = 1_000_000;
+const usual = capacity / limits.reserveDiskParts;
+
+let fs: FaultFileSystem;
+let onFull: (isFull: boolean) => void;
+
+beforeEach(async () => {
+  fs = new FaultFileSystem();
+  fs.capacityBytes = capacity;
+  await fs.makeDirectory('/data');
+  onFull = vi.fn();
+});
+
+const open = () => DiskReserve.open({ fs, directory: '/data', random: systemRandom, onFull });
+
+/** Takes all but so many bytes. */
+async function fill(left: number): Promise<void> {
+  await fs.remove('/filler');
+  const file = await fs.create('/filler');
+  await file.write([new Uint8Array(Math.max(0, fs.freeBytes - left))], 0);
+  await file.close();
+}
+
+describe('DiskReserve', () => {
+  it('holds a part of the disk, and gives it up for what cannot wait', async () => {
+    const reserve = await open();
+    expect(fs.freeBytes).toBe(capacity - usual);
+    await fill(0);
+    const write = vi.fn(async () => {
+      if (fs.freeBytes === 0) throw new CairnError('no_space', 'full');
+      return 'written';
+    });
+    expect(await reserve.spend(write)).toBe('written');
+    expect(write).toHaveBeenCalledTimes(2);
+    expect(fs.freeBytes).toBe(usual);
+    expect(onFull).toHaveBeenCalledWith(true);
+    expect(() => reserve.refuseWhenFull()).toThrow(expect.objectContaining({ code: 'no_space' }));
+  });
+
+  it('tries what fails no oftener than it can help', async () => {
+    const reserve = await open();
+    const fail = vi.fn((code: 'no_space' | 'storage') => Promise.reject(new CairnError(code, 'no')));
+    expect(await reserve.spend(() => fail('storage')).catch(errorCode)).toBe('storage');
+    expect(fail).toHaveBeenCalledTimes(1);
+    expect(await reserve.spend(() => fail('no_space')).catch(errorCode)).toBe('no_space');
+    expect(fail).toHaveBeenCalledTimes(3);
+    expect(await reserve.spend(() => fail('no_space')).catch(errorCode)).toBe('no_space');
+    expect(fail).toHaveBeenCalledTimes(4);
+  });
+
+  it('is held again only when that leaves some room', async () => {
+    const reserve = await open();
+    await fill(0);
+    await reserve.lend();
+    for (const left of [0, usual]) {
+      await fill(left);
+      await reserve.refill();
+      expect([reserve.isFull, fs.freeBytes]).toEqual([true, left]);
+    }
+    await fill(2 * usual);
+    await reserve.refill();
+    expect([reserve.isFull, fs.freeBytes]).toEqual([false, usual]);
+    expect(onFull).toHaveBeenLastCalledWith(false);
+  });
+
+  it('grows where there is plenty, and gives back all', async () => {
+    const reserve = await open();
+    await reserve.refill(200_000);
+    expect(fs.freeBytes).toBe(capacity - usual - 200_000);
+    await reserve.lend();
+    expect(fs.freeBytes).toBe(capacity);
+  });
+
+  it('tells the next process that the disk is full, and keeps what is left for it', async () => {
+    const reserve = await open();
+    await fill(0);
+    await reserve.lend();
+    await reserve.close();
+    expect(fs.freeBytes).toBeLessThan(usual / 4);
+    const next = await open();
+    expect(next.isFull).toBe(true);
+    await next.lend();
+    expect(fs.freeBytes).toBe(usual);
+  });
+
+  it('has nothing to give on a disk that was full before', async () => {
+    await fill(0);
+    const reserve = await open();
+    expect(reserve.isFull).toBe(false);
+    await reserve.lend();
+    expect(reserve.isFull).toBe(true);
+  });
+
+  it('holds nothing where the file system tells no size', async () => {
+    fs.capacityBytes = Number.POSITIVE_INFINITY;
+    const reserve = await open();
+    await reserve.refill();
+    expect(fs.paths()).toEqual([]);
+  });
+});

@@ -1,0 +1,334 @@
+// The client against a server that does everything wrong that object stores do at times.
+
+import { inspect } from 'node:util';
+import { afterEach, describe, expect, it } from 'vitest';
+import { type Clock, formatTime, systemClock } from '../../../../src/base/clock.js';
+import { errorCode } from '../../../../src/base/errors.js';
+import { systemRandom } from '../../../../src/base/random.js';
+import type { ObjectStore } from '../../../../src/lib/object-store/object-store.js';
+import { type AccessKeys, RenewedKeys } from '../../../../src/lib/object-store/s3/access-keys.js';
+import { bucketAddress } from '../../../../src/lib/object-store/s3/bucket-address.js';
+import { S3ObjectStore } from '../../../../src/lib/object-store/s3/s3-object-store.js';
+import {
+  type Script,
+  type ScriptedAnswer,
+  type ScriptedServer,
+  startScriptedServer,
+} from '../../../support/scripted-server.js';
+
+const mib = 1024 * 1024;
+const keys: AccessKeys = { accessKeyId: 'AKID', secretAccessKey: 'very-secret' };
+/** Pauses between attempts last a hundredth of their time. The time for a whole call is what it is. */
+const hasty: Clock = {
+  ...systemClock,
+  after: (milliseconds, call) => systemClock.after(milliseconds < 10_000 ? milliseconds / 100 : milliseconds, call),
+};
+/** A clock by which the time of a call is nearly over as soon as it has begun. */
+const nearTheEnd = (): Clock => {
+  let isFirst = true;
+  const monotonic = () => {
+    const time = isFirst ? 0 : 19_700;
+    isFirst = false;
+    return time;
+  };
+  return { ...hasty, monotonic };
+};
+
+const stored: ScriptedAnswer = { headers: { etag: '"1"' } };
+const failure = (code: string, extra = ''): string =>
+  `<?xml version="1.0"?>\n<Error><Code>${code}</Code><Message>It &lt;is&gt; so</Message>${extra}</Error>`;
+const refused = (status: number, code: string, extra?: string): ScriptedAnswer => ({
+  status,
+  body: failure(code, extra),
+});
+
+const opened: { server: ScriptedServer; store: ObjectStore }[] = [];
+afterEach(async () => {
+  for (const { server, store } of opened.splice(0)) {
+    await store.close();
+    await server.close();
+  }
+});
+
+interface Options {
+  readonly clock?: Clock;
+  readonly find?: () => Promise<AccessKeys>;
+  readonly url?: string;
+}
+
+async function open(
+  script: Script,
+  { clock = hasty, find = async () => keys, url = 's3://photos/in/it' }: Options = {},
+) {
+  const server = await startScriptedServer(script);
+  const variables = { AWS_ENDPOINT_URL: server.url, AWS_REGION: 'here' };
+  const address = bucketAddress(url, { variables, profileName: 'default', profile: new Map() });
+  const store = new S3ObjectStore({ address, keys: new RenewedKeys(find, clock), clock, random: systemRandom });
+  opened.push({ server, store });
+  return { server, store };
+}
+
+/** Answers in turn, and then the last one for ever. */
+const inTurn =
+  (...answers: ReturnType<Script>[]): Script =>
+  (_, index) =>
+    answers[Math.min(index, answers.length - 1)]!;
+
+const failed = (call: Promise<unknown>): Promise<Error> =>
+  call.then(
+    () => new Error('no error'),
+    (error) => error,
+  );
+
+describe('what fails is repeated', () => {
+  it.each<[string, ReturnType<Script>]>([
+    ['the server wants less', refused(503, 'SlowDown')],
+    ['the server fails', { status: 500, body: 'oops' }],
+    ['a proxy has no server', { status: 502, body: '<html><body>Bad gateway</html>' }],
+    ['the connection ends', 'cut'],
+    ['the server took too long to read', refused(400, 'RequestTimeout')],
+    ['bytes have changed on the way', refused(400, 'XAmzContentSHA256Mismatch')],
+    ['an error looks like a success', { body: failure('InternalError') }],
+    ['a success names nothing that was stored', {}],
+  ])('%s', async (_, trouble) => {
+    const { server, store } = await open(inTurn(trouble, trouble, stored));
+    await store.put('a/b', [Buffer.from('he'), Buffer.from('llo')]);
+    const want = { method: 'PUT', path: '/photos/in/it/a/b' };
+    expect(server.requests).toEqual([want, want, want].map((request) => expect.objectContaining(request)));
+    expect(server.requests.map(({ body }) => body.toString())).toEqual(['hello', 'hello', 'hello']);
+  });
+
+  it.each<[string, ScriptedAnswer]>([
+    ['was cut', { status: 206, headers: { 'content-range': 'bytes 2-5/9' }, body: 'cdef', cutAt: 2 }],
+    ['has other bytes', { status: 206, headers: { 'content-range': 'bytes 3-6/9' }, body: 'defg' }],
+    ['has too few bytes', { status: 206, headers: { 'content-range': 'bytes 2-4/9' }, body: 'cde' }],
+    ['does not say which bytes', { status: 206, body: 'cdef' }],
+  ])('an answer %s', async (_, trouble) => {
+    const right = { status: 206, headers: { 'content-range': 'bytes 2-5/9' }, body: 'cdef' };
+    const { server, store } = await open(inTurn(trouble, right));
+    expect(await store.get('a', { start: 2, end: 6 })).toEqual(new Uint8Array(Buffer.from('cdef')));
+    expect(server.requests.map(({ headers }) => headers.range)).toEqual(['bytes=2-5', 'bytes=2-5']);
+  });
+
+  it('a server that says nothing is asked again', async () => {
+    const { server, store } = await open(inTurn('silence', stored), { clock: nearTheEnd() });
+    await store.put('a', []);
+    expect(server.requests.length).toBe(2);
+  });
+
+  it('until there is no more time; then the error says what the trouble was, and where', async () => {
+    const { server, store } = await open(inTurn(refused(503, 'SlowDown')), { clock: nearTheEnd() });
+    const error = await failed(store.put('a', []));
+    expect(errorCode(error)).toBe('unavailable');
+    for (const part of ['photos', server.url, 'PUT a', '503 SlowDown: It <is> so'])
+      expect(error.message).toContain(part);
+  });
+
+  it('a long body has more time than a short one', async () => {
+    let now = 0;
+    const cutLate: Script = (_, index) => {
+      now += 25_000;
+      return index % 2 === 0 ? 'cut' : stored;
+    };
+    const { server, store } = await open(cutLate, { clock: { ...hasty, monotonic: () => now } });
+    await store.put('long', [new Uint8Array(8 * mib)]);
+    expect(server.requests.length).toBe(2);
+    expect(errorCode(await failed(store.put('short', [new Uint8Array(1)])))).toBe('unavailable');
+  });
+
+  it('not before the server wants to be asked', async () => {
+    const pauses: number[] = [];
+    const after: Clock['after'] = (milliseconds, call) => {
+      pauses.push(milliseconds);
+      return hasty.after(milliseconds, call);
+    };
+    const trouble = { ...refused(503, 'SlowDown'), headers: { 'retry-after': '7' } };
+    const { store } = await open(inTurn(trouble, stored), { clock: { ...hasty, after } });
+    await store.put('a', []);
+    expect(pauses).toContain(7000);
+  });
+});
+
+describe('what is refused', () => {
+  it('is an error at once, which names the bucket and its server, and no secrets', async () => {
+    const extra = '<StringToSign>AWS4 very-secret</StringToSign>';
+    const { server, store } = await open(inTurn(refused(403, 'SignatureDoesNotMatch', extra)));
+    const error = await failed(store.put('a', []));
+    expect(errorCode(error)).toBe('storage');
+    for (const part of ['photos', server.url, 'SignatureDoesNotMatch']) expect(error.message).toContain(part);
+    expect(inspect([error, store], { depth: 10, showHidden: true })).not.toContain('very-secret');
+    expect(server.requests.length).toBe(1);
+  });
+
+  it('for another region names it', async () => {
+    const answers: ScriptedAnswer[] = [
+      { ...refused(301, 'PermanentRedirect'), headers: { 'x-amz-bucket-region': 'over-there' } },
+      refused(400, 'AuthorizationHeaderMalformed', '<Region>over-there</Region>'),
+    ];
+    for (const answer of answers) {
+      const { store } = await open(inTurn(answer));
+      expect((await failed(store.get('a'))).message).toContain('in the region over-there, not in here');
+    }
+  });
+
+  it('does not mean that an object is missing, unless the server says so', async () => {
+    const answers = [refused(404, 'NoSuchBucket'), { status: 404, body: '<html>Not found</html>' }, { status: 404 }];
+    for (const answer of answers) {
+      const { store } = await open(inTurn(answer));
+      expect(errorCode(await failed(store.get('a')))).toBe('storage');
+    }
+    const { store } = await open(inTurn(refused(404, 'NoSuchKey')));
+    expect(await store.get('a')).toBeUndefined();
+  });
+
+  it('because of a wrong clock is asked for again with the server’s time', async () => {
+    const theirs = systemClock.now() + 3_600_000;
+    const { server, store } = await open((_, index) =>
+      index > 0
+        ? stored
+        : { ...refused(403, 'RequestTimeTooSkewed'), headers: { date: new Date(theirs).toUTCString() } },
+    );
+    await store.put('a', []);
+    await store.put('b', []);
+    const hours = server.requests.map(({ headers }) => {
+      const [, day, hour] = /^(\d{8})T(\d{2})/.exec(String(headers['x-amz-date']))!;
+      return day! + hour!;
+    });
+    const hourOf = (time: number) => formatTime(time).replace(/[-T]/g, '').slice(0, 10);
+    expect(hours).toEqual([hourOf(systemClock.now()), hourOf(theirs), hourOf(theirs)]);
+  });
+
+  it('because keys have ended is asked for again with new ones', async () => {
+    let searches = 0;
+    const find = async () => ({ ...keys, accessKeyId: `AKID${searches++}` });
+    const { server, store } = await open(inTurn(refused(400, 'ExpiredToken'), stored), { find });
+    await store.put('a', []);
+    expect(server.requests.map(({ headers }) => /Credential=(\w+)/.exec(headers.authorization!)?.[1])).toEqual([
+      'AKID0',
+      'AKID1',
+    ]);
+    const old = await open(inTurn(refused(400, 'ExpiredToken')));
+    expect(errorCode(await failed(old.store.put('a', [])))).toBe('storage');
+  });
+});
+
+describe('calls end', () => {
+  it('when the caller leaves, and when the client is closed', async () => {
+    const { server, store } = await open(() => 'silence');
+    const leaving = new AbortController();
+    const left = failed(store.get('a', undefined, { signal: leaving.signal }));
+    const closed = failed(store.put('b', []));
+    await expect.poll(() => server.requests.length).toBe(2);
+    leaving.abort();
+    expect(errorCode(await left)).toBe('canceled');
+    await store.close();
+    expect(errorCode(await closed)).toBe('unavailable');
+  });
+});
+
+describe('large objects', () => {
+  const sizeBytes = 17 * mib;
+  async function* read(start: number, end: number) {
+    for (let at = start; at < end; at += mib) yield new Uint8Array(Math.min(mib, end - at)).fill(at / mib);
+  }
+  const begun = { body: '<InitiateMultipartUploadResult><UploadId>u&amp;1</UploadId></InitiateMultipartUploadResult>' };
+  const completed = { body: '\n  \n<CompleteMultipartUploadResult><ETag>"9"</ETag></CompleteMultipartUploadResult>' };
+
+  it('are sent in parts, each again if it fails, and completed with their ETags', async () => {
+    const failures = new Set(['2', 'complete']);
+    const { server, store } = await open(({ method, query }) => {
+      const part = query.get('partNumber');
+      if (query.has('uploads')) return begun;
+      if (failures.delete(part ?? 'complete')) return { body: failure('InternalError') };
+      return method === 'PUT' ? { headers: { etag: `"${part}"` } } : completed;
+    });
+    await store.putLarge('a', sizeBytes, read);
+    const parts = server.requests.filter(({ method }) => method === 'PUT');
+    expect(parts.map(({ query }) => query.get('partNumber')).sort()).toEqual(['1', '2', '2']);
+    const last = parts.find(({ query }) => query.get('partNumber') === '2')!;
+    expect([last.query.get('uploadId'), last.body.length, last.body[0]]).toEqual(['u&1', mib, 16]);
+    expect(server.requests.at(-1)!.body.toString()).toContain(
+      '<Part><PartNumber>2</PartNumber><ETag>&#34;2&#34;</ETag></Part></CompleteMultipartUpload>',
+    );
+  });
+
+  it('are there when only the answer was lost', async () => {
+    let completions = 0;
+    const { store } = await open(({ method, query }) => {
+      if (query.has('uploads')) return begun;
+      if (method === 'PUT') return stored;
+      if (method === 'HEAD') return { headers: { 'content-length': String(sizeBytes) } };
+      return completions++ === 0 ? 'cut' : refused(404, 'NoSuchUpload');
+    });
+    await store.putLarge('a', sizeBytes, read);
+  });
+
+  it('leave nothing behind when a part is refused', async () => {
+    const { server, store } = await open(({ method, query }) => {
+      if (query.has('uploads')) return begun;
+      if (method === 'DELETE') return { status: 204 };
+      return query.get('partNumber') === '2' ? refused(403, 'AccessDenied') : stored;
+    });
+    expect(errorCode(await failed(store.putLarge('a', sizeBytes, read)))).toBe('storage');
+    await expect.poll(() => server.requests.at(-1)!.method).toBe('DELETE');
+    expect(server.requests.at(-1)!.query.get('uploadId')).toBe('u&1');
+  });
+
+  it('that nobody completes are found page by page', async () => {
+    const upload = (key: string) => `<Upload><Key>${key}</Key><UploadId>of ${key}</UploadId></Upload>`;
+    const { server, store } = await open(({ method, query }) => {
+      if (method === 'DELETE') return { status: 204 };
+      const markers = '<NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>u</NextUploadIdMarker>';
+      const body = query.has('key-marker')
+        ? upload('in/it/large/s/2') + upload('in/it/large/s/3') + upload('in/it/larger')
+        : `<IsTruncated>true</IsTruncated>${markers}${upload('in/it/large/s/1')}`;
+      return { body: `<ListMultipartUploadsResult>${body}</ListMultipartUploadsResult>` };
+    });
+    await store.deleteUnfinished('large/s/', async (name) => name !== 'large/s/3');
+    const deleted = server.requests.filter(({ method }) => method === 'DELETE');
+    expect(deleted.map(({ path, query }) => [path, query.get('uploadId')])).toEqual([
+      ['/photos/in/it/large/s/1', 'of in/it/large/s/1'],
+      ['/photos/in/it/large/s/2', 'of in/it/large/s/2'],
+    ]);
+  });
+});
+
+it('lists page after page, in whatever way names are written', async () => {
+  const { server, store } = await open(({ query }) => {
+    const entry = (key: string) => `<Contents><Key>in/it/${key}</Key><Size>5</Size></Contents>`;
+    const body = query.has('continuation-token')
+      ? `<EncodingType>url</EncodingType>${entry('l%2Bc')}`
+      : `<IsTruncated>true</IsTruncated><NextContinuationToken>a+/=</NextContinuationToken>${entry('l&amp;a')}${entry('l/')}`;
+    return { body: `<ListBucketResult>${body}</ListBucketResult>` };
+  });
+  const names: string[] = [];
+  for await (const { name, sizeBytes } of store.list('l')) names.push(`${name} ${sizeBytes}`);
+  expect(names).toEqual(['l&a 5', 'l+c 5']);
+  expect(server.requests.map(({ query }) => query.get('continuation-token'))).toEqual([null, 'a+/=']);
+});
+
+describe('deletes', () => {
+  it('again what a server could not delete', async () => {
+    const some = { body: '<DeleteResult><Error><Key>b</Key><Code>InternalError</Code></Error></DeleteResult>' };
+    const { server, store } = await open(inTurn(some, { body: '<DeleteResult/>' }));
+    await store.delete(['a', 'b']);
+    expect(server.requests.map(({ body }) => body.toString().match(/in\/it\/./g))).toEqual(
+      [1, 2].map(() => ['in/it/a', 'in/it/b']),
+    );
+  });
+
+  it('one by one where a server knows no other way', async () => {
+    const { server, store } = await open(({ method }) =>
+      method === 'POST' ? refused(501, 'NotImplemented') : { status: 204 },
+    );
+    await store.delete(['a', 'b']);
+    await store.delete(['c', 'd']);
+    expect(server.requests.map(({ method, path }) => method + path.slice(-1))).toEqual([
+      'POST/',
+      'DELETEa',
+      'DELETEb',
+      'DELETEc',
+      'DELETEd',
+    ]);
+  });
+});

@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest';
+import { readTraceSettings, type Variables } from '../../../src/lib/trace/trace-settings.js';
+
+const endpoint = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://collector:4318' };
+const read = (variables: Variables) => readTraceSettings({ ...endpoint, ...variables });
+
+it('wants traces only where an endpoint is named, and nobody says otherwise', () => {
+  expect(readTraceSettings({ OTEL_SERVICE_NAME: 'blobs' })).toBeUndefined();
+  expect(readTraceSettings({ OTEL_EXPORTER_OTLP_ENDPOINT: '' })).toBeUndefined();
+  expect(read({ OTEL_SDK_DISABLED: 'true' })).toBeUndefined();
+  expect(read({ OTEL_TRACES_EXPORTER: 'none' })).toBeUndefined();
+  expect(read({ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: '' })?.url.href).toBe('http://collector:4318/v1/traces');
+});
+
+it('sends traces to their own endpoint as it stands, and below one for everything', () => {
+  expect(read({ OTEL_EXPORTER_OTLP_ENDPOINT: 'https://host/otlp/' })?.url.href).toBe('https://host/otlp/v1/traces');
+  expect(read({ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://other/x' })?.url.href).toBe('http://other/x');
+});
+
+it('reads what else is said, of traces first', () => {
+  expect(
+    read({
+      OTEL_EXPORTER_OTLP_HEADERS: 'key=all',
+      OTEL_EXPORTER_OTLP_TRACES_HEADERS: 'key=a%20secret, more = ==',
+      OTEL_EXPORTER_OTLP_COMPRESSION: 'gzip',
+      OTEL_EXPORTER_OTLP_TIMEOUT: '2000',
+      OTEL_RESOURCE_ATTRIBUTES: 'service.name=hidden,zone=a',
+      OTEL_SERVICE_NAME: 'blobs',
+      OTEL_TRACES_SAMPLER: 'traceidratio',
+      OTEL_TRACES_SAMPLER_ARG: '0.25',
+    }),
+  ).toMatchObject({
+    headers: { key: 'a secret', more: '==' },
+    isCompressed: true,
+    answerMilliseconds: 2000,
+    delayMilliseconds: 5000,
+    source: { 'service.name': 'blobs', zone: 'a' },
+    sampling: { followsCaller: false, share: 0.25 },
+  });
+  expect(read({})).toMatchObject({ source: { 'service.name': 'cairn' }, sampling: { followsCaller: true, share: 1 } });
+});
+
+it.each([
+  { OTEL_EXPORTER_OTLP_ENDPOINT: 'collector:4318' },
+  { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://user:secret@collector' },
+  { OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc' },
+  { OTEL_EXPORTER_OTLP_TIMEOUT: '10s' },
+  { OTEL_EXPORTER_OTLP_HEADERS: 'secret' },
+  { OTEL_EXPORTER_OTLP_HEADERS: 'key=%' },
+  { OTEL_TRACES_SAMPLER: 'constructor' },
+  { OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '2' },
+])('refuses %o, and names the variable', (variables) => {
+  const names = Object.keys(variables);
+  const refusal = expect.objectContaining({
+    code: 'invalid_argument',
+    message: expect.stringContaining(`${names.at(-1)} `),
+  });
+  expect(() => read(variables)).toThrow(refusal);
+});

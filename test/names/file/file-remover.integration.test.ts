@@ -1,0 +1,150 @@
+// Deletions that come at once share transactions, and each has an answer of its own.
+
+import { expect, it, vi } from 'vitest';
+import { hashHex } from '../../../src/base/digest.js';
+import { CairnError, errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { prefixRange, textKey } from '../../../src/meta/keys.js';
+import type { KvStore, TxnResult } from '../../../src/meta/kv.js';
+import { TxnWriter } from '../../../src/meta/txn-writer.js';
+import { readCounts, sumCounts } from '../../../src/names/file/file-counts.js';
+import type { FileInfo } from '../../../src/names/file/file-info.js';
+import {
+  countsRowOf,
+  decodeFileRow,
+  encodeCounts,
+  encodeFileRow,
+  encodeVersionRow,
+  fileKeys,
+} from '../../../src/names/file/file-rows.js';
+import { FileService } from '../../../src/names/file/file-service.js';
+import { PassedMarks } from '../../../src/store/gc/marks.js';
+import type { Need } from '../../../src/store/gc/root.js';
+import { type ServedFiles, withFiles } from '../../support/file-service.js';
+import { seededRandom } from '../../support/random.js';
+
+const nothing = { files: 0, versions: 0, chunks: 0, bytes: 0 };
+
+/** Files that are counted in one row. */
+async function storeAlike({ parts }: ServedFiles, count: number): Promise<FileInfo[]> {
+  const random = seededRandom(1);
+  const bytes = (length: number) => (length === 1 ? new Uint8Array(1) : random.bytes(length));
+  const files = new FileService({ ...parts, random: { ...parts.random, bytes } });
+  const stored: FileInfo[] = [];
+  for (let i = 0; i < count; i++) stored.push(await files.upload(`name ${i}`, Buffer.from(`file ${i}`)));
+  expect(new Set(stored.map(({ fileId }) => countsRowOf(fileId))).size).toBe(1);
+  return stored;
+}
+
+const outcomeOf = (deletion: Promise<void>) => deletion.then(() => 'deleted', errorCode);
+
+/** All rows of files but their counts. */
+async function rowsLeft(kv: KvStore): Promise<number> {
+  return (await kv.count(prefixRange(textKey('file/')))) - (await kv.count(prefixRange(fileKeys.counts())));
+}
+
+it('deletes many files in few transactions, and lets go of all their versions', () =>
+  withFiles(async (served) => {
+    const { files, parts } = served;
+    const stored = await storeAlike(served, 100);
+    const second = await files.upload('name 5', Buffer.from('second'));
+    const pruned = await files.upload('name 6', Buffer.from('pruned'));
+    await files.prune(pruned.fileId, { last: 1 });
+    const needs: Need[] = [];
+    parts.retention.letGo = (need) => void needs.push(need);
+    const txn = vi.spyOn(parts.kv, 'txn');
+
+    await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
+    expect(txn.mock.calls.length).toBeLessThanOrEqual(5);
+    expect(await files.counts()).toEqual(nothing);
+    expect(await rowsLeft(parts.kv)).toBe(0);
+    const marked = new Set<string>();
+    for (const need of needs) await need.mark(new PassedMarks((hash) => void marked.add(hashHex(hash))));
+    const versions = [...stored.filter(({ name }) => name !== pruned.name), second, pruned];
+    expect(versions.filter(({ manifest }) => !marked.has(hashHex(manifest)))).toEqual([]);
+  }));
+
+it('refuses those that cannot be done, and no others', () =>
+  withFiles(async (served) => {
+    const { files } = served;
+    const [a, b, c, d] = (await storeAlike(served, 4)).map(({ fileId }) => fileId) as [string, string, string, string];
+    const when = () => {
+      throw new CairnError('failed_precondition', 'it has changed');
+    };
+    const deletions = [
+      { outcome: 'deleted', deletion: files.delete(a) },
+      { outcome: 'deleted', deletion: files.delete(b) },
+      { outcome: 'failed_precondition', deletion: files.delete(c, { when }) },
+      { outcome: 'not_found', deletion: files.delete(`${a}00`) },
+      { outcome: 'not_found', deletion: files.delete(b) },
+      { outcome: 'deleted', deletion: files.delete(d) },
+    ];
+    const outcomes = await Promise.all(deletions.map(({ deletion }) => outcomeOf(deletion)));
+    expect(outcomes).toEqual(deletions.map(({ outcome }) => outcome));
+    expect(await files.counts()).toMatchObject({ files: 1, versions: 1 });
+    expect(await files.info(c)).toMatchObject({ name: 'name 2' });
+  }));
+
+it('deletes the others when one file has changed each time that it is to go', () =>
+  withFiles(async (served) => {
+    const { kv, clock } = served.parts;
+    const stored = await storeAlike(served, 6);
+    const busy = fileKeys.byId(stored[3]!.fileId);
+    const txn = kv.txn.bind(kv);
+    kv.txn = async (asked) => {
+      const isDeletingIt = asked.compares?.some(({ key }) => Buffer.from(key).equals(busy));
+      if (isDeletingIt) await txn({ success: [{ kind: 'put', key: busy, value: (await kv.get(busy))!.value }] });
+      return txn(asked);
+    };
+    const hurried = { ...clock, after: (_: number, ring: () => void) => clock.after(0, ring) };
+    const files = new FileService({ ...served.parts, clock: hurried });
+    const outcomes = await Promise.all(stored.map(({ fileId }) => outcomeOf(files.delete(fileId))));
+    expect(outcomes).toEqual(['deleted', 'deleted', 'deleted', 'conflict', 'deleted', 'deleted']);
+  }));
+
+it('goes on with those that wait when a transaction has failed', () =>
+  withFiles(async (served) => {
+    const stored = await storeAlike(served, 3);
+    vi.spyOn(served.parts.kv, 'txn').mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
+    const outcomes = await Promise.all(stored.map(({ fileId }) => outcomeOf(served.files.delete(fileId))));
+    expect(outcomes).toEqual(['unavailable', 'deleted', 'deleted']);
+    await served.files.delete(stored[0]!.fileId);
+    expect(await served.files.counts()).toEqual(nothing);
+  }));
+
+it('deletes no more versions at once than one delete may, and in the end all of them', () =>
+  withFiles(async (served) => {
+    const { files, parts } = served;
+    const { kv } = parts;
+    const stored = await storeAlike(served, 4);
+    const most = limits.kvDeletedCountMax;
+    for (const [at, count] of [1, 0.6 * most, 0.6 * most, most + 1].entries())
+      await fill(kv, stored[at]!.fileId, count);
+    const txn = vi.spyOn(kv, 'txn');
+
+    await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
+    expect(await files.counts()).toEqual(nothing);
+    expect(await rowsLeft(kv)).toBe(0);
+    for (const { value } of txn.mock.settledResults) {
+      const results: TxnResult['results'] = value.results;
+      expect(results.reduce((sum, one) => sum + (one.kind === 'delete' ? one.deleted : 0), 0)).toBeLessThan(1.1 * most);
+    }
+  }));
+
+/** Gives a file of one version so many equal ones, which uploads would take long to do. */
+async function fill(kv: KvStore, fileId: string, versions: number): Promise<void> {
+  const first = decodeFileRow((await kv.get(fileKeys.byId(fileId)))!.value);
+  const [chunks, bytes] = [first.chunks * versions, first.bytes * versions];
+  const row = encodeFileRow({ ...first, latest: { ...first.latest, version: versions }, versions, chunks, bytes });
+  const { key, counts } = await readCounts(kv, fileId);
+  const more = { files: 0, versions: versions - 1, chunks: chunks - first.chunks, bytes: bytes - first.bytes };
+  const writer = new TxnWriter(kv);
+  const put = (key: Uint8Array, value: Uint8Array) => writer.add({ kind: 'put', key, value });
+  await put(fileKeys.byId(fileId), row);
+  await put(fileKeys.byName(first.name), row);
+  await put(key, encodeCounts(sumCounts(counts, more)));
+  for (let version = 2; version <= versions; version++) {
+    await put(fileKeys.version(fileId, version), encodeVersionRow({ ...first.latest, version }));
+  }
+  await writer.end();
+}

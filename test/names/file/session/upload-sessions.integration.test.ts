@@ -1,0 +1,476 @@
+// Upload sessions over real parts on a real disk, closed and opened again.
+
+import { createHash } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { ByteBudget } from '../../../../src/base/async/byte-budget.js';
+import { limits } from '../../../../src/base/limits.js';
+import { systemRandom } from '../../../../src/base/random.js';
+import { formatChunkId } from '../../../../src/format/chunk/chunk.js';
+import type { Chunking } from '../../../../src/format/chunk/chunking.js';
+import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
+import { LevelKv } from '../../../../src/meta/level-kv.js';
+import { FileService } from '../../../../src/names/file/file-service.js';
+import { UploadSessions, type UploadSessionsParts } from '../../../../src/names/file/session/upload-sessions.js';
+import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
+import { MemoryStaging } from '../../../../src/store/cas/memory-staging.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
+import { bytesOf, streamOf } from '../../../support/file-service.js';
+import { itRandom } from '../../../support/it-random.js';
+import { withDirectory } from '../../../support/local-store.js';
+import { ManualClock } from '../../../support/manual-clock.js';
+import { randomSplit, seededRandom } from '../../../support/random.js';
+import { withoutDeletions } from '../../../support/without-deletions.js';
+
+const small: Chunking = { kind: 'fastcdc', averageBytes: 1024 };
+
+/** Everything that a process has; the directory and the store outlive it. */
+class Process {
+  readonly sessions: UploadSessions;
+  readonly files: FileService;
+
+  private constructor(readonly parts: UploadSessionsParts) {
+    this.sessions = new UploadSessions(parts);
+    this.files = new FileService(parts);
+  }
+
+  static async start(
+    directory: string,
+    store: MemoryStore,
+    changes: Partial<UploadSessionsParts> = {},
+  ): Promise<Process> {
+    const kv = await LevelKv.open({ directory: join(directory, 'meta'), nodeId: 'test' });
+    return new Process({
+      store,
+      retention: withoutDeletions(kv),
+      kv,
+      staging: await StagingFiles.open(nodeFileSystem, join(directory, 'staging')),
+      clock: new ManualClock(),
+      random: systemRandom,
+      chunking: small,
+      budget: new ByteBudget(64 << 20),
+      isShared: () => false,
+      report: (error) => {
+        throw error;
+      },
+      ...changes,
+    });
+  }
+
+  async stop(): Promise<void> {
+    await this.sessions.close();
+    await this.parts.kv.close();
+  }
+}
+
+function withProcess<T>(
+  body: (process: Process, directory: string, store: MemoryStore) => Promise<T>,
+  changes: Partial<UploadSessionsParts> = {},
+): Promise<T> {
+  return withDirectory(async (directory) => {
+    const store = new MemoryStore();
+    const process = await Process.start(directory, store, changes);
+    try {
+      return await body(process, directory, store);
+    } finally {
+      await process.stop();
+    }
+  });
+}
+
+async function* breaksAfter(pieces: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield* pieces;
+  throw new Error('the connection broke');
+}
+
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
+
+/** A source that waits until it is told to go on. */
+function stalling(first: Uint8Array) {
+  let goOn = () => {};
+  const told = new Promise<void>((resolve) => {
+    goOn = resolve;
+  });
+  let taken = () => {};
+  const started = new Promise<void>((resolve) => {
+    taken = resolve;
+  });
+  async function* source() {
+    yield first;
+    taken();
+    await told;
+  }
+  return { source: source(), started, goOn };
+}
+
+describe('upload sessions', () => {
+  describe.each<{ name: string; chunking: Chunking; budget: number }>([
+    { name: 'cut by contents', chunking: small, budget: 1 << 30 },
+    { name: 'cut by contents, without memory', chunking: { kind: 'fastcdc', averageBytes: 1 << 16 }, budget: 0 },
+    { name: 'of a fixed length', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 1 << 30 },
+    { name: 'of a fixed length, without memory', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 0 },
+  ])('$name', ({ chunking, budget }) => {
+    itRandom('make the same file as an upload in one go, whatever happens on the way', 2, (random) =>
+      withDirectory(async (directory) => {
+        const store = new MemoryStore();
+        const start = () => Process.start(directory, store, { chunking, budget: new ByteBudget(budget) });
+        let process = await start();
+        const bytes = random.bytes(random.between(1, 1_000_000));
+        const whole = await process.files.upload('whole', bytes);
+        const { uploadId } = await process.sessions.create('parts', bytes.length);
+        for (let offset = 0; offset < bytes.length; ) {
+          const end = Math.min(bytes.length, offset + random.pick([1, 100, 5000, 100_000, 400_000]));
+          const pieces = randomSplit(random, bytes.subarray(offset, end), 70_000);
+          const breaks = random.chance(0.3);
+          const part = process.sessions.append(uploadId, offset, breaks ? breaksAfter(pieces) : streamOf(pieces));
+          if (breaks) await expect(part).rejects.toThrow('the connection broke');
+          else expect((await part).offset).toBe(end);
+          offset = end;
+          if (random.chance(0.2)) {
+            await process.stop();
+            process = await start();
+          }
+          expect((await process.sessions.info(uploadId)).offset).toBe(offset);
+        }
+        const stored = await process.sessions.complete(uploadId);
+        expect(stored.chunks.map(({ digest }) => formatChunkId(digest))).toEqual(
+          whole.chunks.map(({ digest }) => formatChunkId(digest)),
+        );
+        expect(stored.manifest).toEqual(whole.manifest);
+        expect(await process.parts.staging.names()).toEqual([]);
+        expect(process.parts.budget.takenBytes).toBe(0);
+        await process.stop();
+      }),
+    );
+  });
+
+  it.each<{ name: string; chunking: Chunking; budget: number }>([
+    { name: 'in memory', chunking: { kind: 'fastcdc', averageBytes: 1 << 20 }, budget: 1 << 30 },
+    { name: 'on the disk', chunking: { kind: 'fixed', chunkBytes: 50 << 20 }, budget: 0 },
+  ])('save what streams in without a pause, on the way, with the open end $name', async ({ chunking, budget }) => {
+    const bytes = seededRandom(1).bytes(10_000_001);
+    const rounds = 10;
+    const size = rounds * bytes.length;
+    async function* source() {
+      for (let round = 0; round < rounds; round++) yield bytes;
+    }
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions, files }) => {
+        const whole = await files.upload('whole', source());
+        const { uploadId } = await sessions.create('part', size);
+        const seen: number[] = [];
+        async function* watched() {
+          for await (const piece of source()) {
+            yield piece;
+            seen.push((await sessions.info(uploadId)).offset);
+            clock.advance(limits.uploadSaveMilliseconds / 8);
+          }
+        }
+        expect((await sessions.append(uploadId, 0, watched())).offset).toBe(size);
+        // When there was enough, the time had not come yet.
+        expect(8 * bytes.length).toBeGreaterThan(limits.uploadSaveBytes);
+        expect(new Set(seen)).toEqual(new Set([0, 9 * bytes.length]));
+        expect((await sessions.complete(uploadId)).manifest).toEqual(whole.manifest);
+      },
+      { chunking, clock, budget: new ByteBudget(budget) },
+    );
+  });
+
+  it('are listed until they are complete', () =>
+    withProcess(async ({ sessions, files }) => {
+      const one = await sessions.create('one', 3, { contentType: 'text/plain', partBytesMax: 2 });
+      await sessions.create('two', 0);
+      expect(await sessions.list()).toMatchObject({ total: 2, page: 1, pageSize: 20 });
+      expect((await sessions.list()).items).toContainEqual(one);
+      expect((await sessions.list({ page: 2, pageSize: 1 })).items.length).toBe(1);
+      expect((await sessions.list({ page: 3, pageSize: 1 })).items).toEqual([]);
+      await sessions.append(one.uploadId, 0, streamOf([Buffer.from('ab')]));
+      await expect(sessions.complete(one.uploadId)).rejects.toMatchObject({ code: 'invalid_argument' });
+      await sessions.append(one.uploadId, 2, streamOf([Buffer.from('c')]));
+      const stored = await sessions.complete(one.uploadId);
+      expect(stored).toMatchObject({ name: 'one', size: 3, version: 1, contentType: 'text/plain' });
+      expect(String(await bytesOf((await files.open(stored.fileId)).bytes()))).toBe('abc');
+      expect(await sessions.complete(one.uploadId)).toEqual(stored);
+      await expect(sessions.info(one.uploadId)).rejects.toMatchObject({
+        code: 'not_found',
+        subject: { kind: 'upload' },
+      });
+      expect((await sessions.list()).total).toBe(1);
+    }));
+
+  it('tell what they have received, by checksums', () =>
+    withProcess(async ({ sessions }) => {
+      const bytes = seededRandom(1).bytes(1_000_000);
+      const { uploadId } = await sessions.create('name', bytes.length + 1);
+      expect((await sessions.chunks(uploadId)).items).toEqual([]);
+      let [offset, total] = [0, 0];
+      for (const size of [10, 3000, 700_000, 296_990]) {
+        await sessions.append(uploadId, offset, streamOf([bytes.subarray(offset, offset + size)]));
+        offset += size;
+        let at = 0;
+        for (let page = 1; at < offset; page++) {
+          const received = await sessions.chunks(uploadId, { page, pageSize: 300 });
+          for (const { size, sha256 } of received.items) {
+            expect(hex(sha256)).toBe(
+              hex(
+                createHash('sha256')
+                  .update(bytes.subarray(at, at + size))
+                  .digest(),
+              ),
+            );
+            at += size;
+          }
+          total = received.total;
+        }
+        expect(at).toBe(offset);
+      }
+      // More than one node of the manifest holds, so some of them are stored already.
+      expect(total).toBeGreaterThan(limits.manifestRowsCountMax);
+      await expect(sessions.chunks('u_0')).rejects.toMatchObject({ code: 'not_found' });
+    }));
+
+  it('take no part that is to follow on somebody else', () =>
+    withProcess(async ({ sessions }) => {
+      const { uploadId } = await sessions.create('name', 4, { sender: 'one' });
+      await sessions.append(uploadId, 0, streamOf([Buffer.from('a')]), { sender: 'two', after: 'one' });
+      const late = sessions.append(uploadId, 1, streamOf([Buffer.from('b')]), { sender: 'one', after: 'one' });
+      await expect(late).rejects.toMatchObject({ code: 'conflict' });
+      expect(await sessions.info(uploadId)).toMatchObject({ offset: 1, sender: 'two' });
+      await sessions.append(uploadId, 1, streamOf([Buffer.from('b')]));
+      expect(await sessions.info(uploadId)).toMatchObject({ offset: 2, sender: undefined });
+    }));
+
+  it('take no part that is too long, and then nothing of it', () =>
+    withProcess(async ({ sessions }) => {
+      const { uploadId } = await sessions.create('name', 10, { partBytesMax: 6 });
+      for (const pieces of [['1234567'], ['12345', '67']]) {
+        const part = sessions.append(uploadId, 0, streamOf(pieces.map((piece) => Buffer.from(piece))));
+        await expect(part).rejects.toMatchObject({ code: 'invalid_argument', subject: { kind: 'parameter' } });
+        expect((await sessions.info(uploadId)).offset).toBe(0);
+      }
+      await sessions.append(uploadId, 0, streamOf([Buffer.from('123456')]));
+      await expect(sessions.append(uploadId, 6, streamOf([Buffer.from('78901')]))).rejects.toMatchObject({
+        code: 'invalid_argument',
+        subject: { kind: 'upload' },
+      });
+      expect((await sessions.info(uploadId)).offset).toBe(6);
+    }));
+
+  it('store a part once when two clients send it', () =>
+    withProcess(async ({ sessions }) => {
+      const { uploadId } = await sessions.create('name', 4);
+      const first = stalling(Buffer.from('ab'));
+      const one = sessions.append(uploadId, 0, first.source);
+      await first.started;
+      await expect(sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]))).rejects.toMatchObject({
+        code: 'conflict',
+      });
+      await expect(sessions.complete(uploadId)).rejects.toMatchObject({ code: 'conflict' });
+      first.goOn();
+      expect((await one).offset).toBe(2);
+      await expect(sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]))).rejects.toMatchObject({
+        code: 'conflict',
+      });
+      expect((await sessions.append(uploadId, 2, streamOf([Buffer.from('cd')]))).offset).toBe(4);
+    }));
+
+  it('pass from a request that has stalled to the next', async () => {
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions }) => {
+        const { uploadId } = await sessions.create('name', 4);
+        const stuck = stalling(Buffer.from('ab'));
+        const one = sessions.append(uploadId, 0, stuck.source);
+        one.catch(() => {});
+        await stuck.started;
+        clock.advance(limits.uploadStalledMilliseconds);
+        await expect(sessions.append(uploadId, 0, streamOf([]))).rejects.toMatchObject({ code: 'conflict' });
+        await expect(one).rejects.toMatchObject({ code: 'conflict' });
+        expect((await sessions.append(uploadId, 2, streamOf([Buffer.from('cd')]))).offset).toBe(4);
+      },
+      { clock },
+    );
+  });
+
+  it('pass to nobody who was waiting for them when the server stops', async () => {
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions }) => {
+        const { uploadId } = await sessions.create('name', 4);
+        const [first, second] = [stalling(Buffer.from('ab')), stalling(Buffer.from('cd'))];
+        const one = sessions.append(uploadId, 0, first.source);
+        one.catch(() => {});
+        await first.started;
+        clock.advance(limits.uploadStalledMilliseconds);
+        const next = sessions.append(uploadId, 2, second.source);
+        const refused = expect(next).rejects.toMatchObject({ code: 'unavailable' });
+        await sessions.close();
+        await refused;
+      },
+      { clock },
+    );
+  });
+
+  it('end when they are given up, with who brings them bytes', () =>
+    withProcess(async ({ sessions, parts }) => {
+      const { uploadId } = await sessions.create('name', 4);
+      const stuck = stalling(Buffer.from('ab'));
+      const one = sessions.append(uploadId, 0, stuck.source);
+      one.catch(() => {});
+      await stuck.started;
+      await sessions.abort(uploadId);
+      await expect(one).rejects.toMatchObject({ code: 'canceled' });
+      for (const call of [
+        () => sessions.info(uploadId),
+        () => sessions.abort(uploadId),
+        () => sessions.complete(uploadId),
+      ]) {
+        await expect(call()).rejects.toMatchObject({ code: 'not_found' });
+      }
+      expect(await parts.staging.names()).toEqual([]);
+    }));
+
+  it('expire when nobody goes on with them, and take their staged bytes along', async () => {
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions, parts }) => {
+        const left = await sessions.create('left', 4);
+        const kept = await sessions.create('kept', 4);
+        await sessions.append(left.uploadId, 0, streamOf([Buffer.from('ab')]));
+        clock.advance(limits.uploadLifeMilliseconds - 1);
+        await sessions.append(kept.uploadId, 0, streamOf([Buffer.from('ab')]));
+        await parts.staging.open('u_00000000000000000000000000000000.0', 0);
+        clock.advance(1);
+        sessions.startSweeping();
+        await expect.poll(async () => (await sessions.list()).total).toBe(1);
+        await expect.poll(async () => (await parts.staging.names()).length).toBe(1);
+        expect((await sessions.list()).items.map(({ name }) => name)).toEqual(['kept']);
+        expect(await parts.staging.names()).toEqual([`${kept.uploadId}.0`]);
+      },
+      { clock },
+    );
+  });
+
+  it('outlive a time without a server, and then wait for an hour', async () => {
+    const clock = new ManualClock();
+    await withProcess(
+      async ({ sessions, parts }) => {
+        const { uploadId } = await sessions.create('name', 4);
+        await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
+        await sessions.close();
+        clock.advance(7 * limits.uploadLifeMilliseconds);
+        const later = new UploadSessions(parts);
+        await later.sweep();
+        clock.advance(limits.uploadReturnMilliseconds - 1);
+        await later.sweep();
+        expect(await later.info(uploadId)).toMatchObject({ offset: 2, expiresAt: clock.now() + 1 });
+        clock.advance(1);
+        await later.sweep();
+        await expect(later.info(uploadId)).rejects.toMatchObject({ code: 'not_found' });
+        expect(await parts.staging.names()).toEqual([]);
+        await later.close();
+      },
+      { clock },
+    );
+  });
+
+  it('are swept beside files of others, which stay', () =>
+    withProcess(async ({ sessions, parts }, directory) => {
+      const orphan = `u_${'0'.repeat(32)}.0`;
+      for (const name of ['.DS_Store', orphan, 'backup']) await writeFile(join(directory, 'staging', name), 'bytes');
+      await sessions.sweep();
+      expect((await parts.staging.names()).sort()).toEqual(['.DS_Store', 'backup']);
+    }));
+
+  it('go on at another node, which does not have what the first has staged', () =>
+    withProcess(
+      async ({ sessions, parts, files }) => {
+        const other = new UploadSessions({ ...parts, staging: new MemoryStaging() });
+        const bytes = seededRandom(5).bytes(20_000);
+        const { uploadId } = await sessions.create('name', bytes.length);
+        let offset = 0;
+        for (const node of [sessions, other, other, sessions, other]) {
+          const part = bytes.subarray(offset, offset + 4000);
+          ({ offset } = await node.append(uploadId, offset, streamOf([part])));
+        }
+        const { fileId } = await sessions.complete(uploadId);
+        expect((await bytesOf((await files.open(fileId)).bytes())).equals(bytes)).toBe(true);
+        await other.close();
+      },
+      { isShared: () => true },
+    ));
+
+  it.each(['fail', 'version'] as const)('are completed once by nodes that are asked together: %s', (ifExists) =>
+    withProcess(
+      async ({ sessions, files, parts }) => {
+        const bytes = seededRandom(9).bytes(9000);
+        const { uploadId } = await sessions.create('a', bytes.length, { ifExists });
+        await sessions.append(uploadId, 0, streamOf([bytes]));
+        const others = Array.from({ length: 4 }, () => new UploadSessions({ ...parts, staging: new MemoryStaging() }));
+        const stored = await Promise.all([sessions, ...others].map((node) => node.complete(uploadId)));
+        for (const { fileId, version } of stored) expect([fileId, version]).toEqual([stored[0]!.fileId, 1]);
+        expect((await files.list()).total).toBe(1);
+        for (const node of others) await node.close();
+      },
+      { isShared: () => true },
+    ),
+  );
+
+  it('go back to the last whole chunk when staged bytes are lost or damaged, and say so', async () => {
+    const bytes = seededRandom(1).bytes(20_000);
+    for (const damage of ['lost', 'damaged']) {
+      await withProcess(async ({ sessions, parts, files }) => {
+        const { uploadId } = await sessions.create('name', bytes.length);
+        await sessions.append(uploadId, 0, streamOf([bytes.subarray(0, 15_000)]));
+        const [name] = await parts.staging.names();
+        const cut = Number(name!.split('.')[1]);
+        if (damage === 'lost') await parts.staging.remove(name!);
+        else {
+          const staged = await parts.staging.open(name!, 0);
+          await staged!.append(new Uint8Array(15_000 - cut));
+          await staged!.close();
+        }
+        const part = sessions.append(uploadId, 15_000, streamOf([bytes.subarray(15_000)]));
+        await expect(part).rejects.toMatchObject({ code: 'conflict' });
+        expect((await sessions.info(uploadId)).offset).toBe(cut);
+        await sessions.append(uploadId, cut, streamOf([bytes.subarray(cut)]));
+        const { fileId } = await sessions.complete(uploadId);
+        expect((await bytesOf((await files.open(fileId)).bytes())).equals(bytes)).toBe(true);
+      });
+    }
+  });
+
+  it.each([
+    ['a name', '', 1, {}],
+    ['a size', 'name', -1, {}],
+    ['a whole size', 'name', 1.5, {}],
+    ['a part size', 'name', 1, { partBytesMax: 0 }],
+    ['a content type', 'name', 1, { contentType: 'a\nb' }],
+  ])('need %s', (_, name, size, options) =>
+    withProcess(async ({ sessions }) => {
+      await expect(sessions.create(name, size, options)).rejects.toMatchObject({ code: 'invalid_argument' });
+    }),
+  );
+
+  it('are given up when a chunk of theirs was deleted, so that whoever comes again begins anew', () =>
+    withProcess(async ({ sessions, files }, _directory, store) => {
+      const bytes = seededRandom(3).bytes(20_000);
+      const { uploadId } = await sessions.create('torn', bytes.length);
+      await sessions.append(uploadId, 0, streamOf([bytes]));
+      await store.delete([(await store.list({ limit: 1 }))[0]!.hash]);
+      await expect(sessions.complete(uploadId)).rejects.toMatchObject({ code: 'conflict' });
+      await expect(sessions.info(uploadId)).rejects.toMatchObject({ code: 'not_found' });
+      expect(await files.findByName('torn')).toBeUndefined();
+    }));
+
+  it('fail at their start and at their end where a file of the name must not exist', () =>
+    withProcess(async ({ sessions, files }) => {
+      const { uploadId } = await sessions.create('name', 0, { ifExists: 'fail' });
+      await files.upload('name', new Uint8Array(1));
+      await expect(sessions.complete(uploadId)).rejects.toMatchObject({ code: 'already_exists' });
+      await expect(sessions.create('name', 0, { ifExists: 'fail' })).rejects.toMatchObject({ code: 'already_exists' });
+      expect((await sessions.list()).total).toBe(1);
+    }));
+});

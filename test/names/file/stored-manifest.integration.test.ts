@@ -1,0 +1,71 @@
+// Files made of chunks that clients have stored by themselves: what becomes a version can be read.
+
+import { createHash } from 'node:crypto';
+import { describe, expect, it, vi } from 'vitest';
+import type { BlobStore } from '../../../src/base/blob-store.js';
+import { type BlobHash, formatHash, toDigest } from '../../../src/base/digest.js';
+import { limits } from '../../../src/base/limits.js';
+import type { Chunk } from '../../../src/format/chunk/chunk.js';
+import { encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
+import { manifestOf } from '../../../src/format/chunk/manifest-of.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { storedManifest } from '../../../src/names/file/stored-manifest.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { bytesOf, withFiles } from '../../support/file-service.js';
+
+const chunkOf = (bytes: Uint8Array): Chunk => ({
+  digest: digestBlob(bytes),
+  sha256: new Uint8Array(createHash('sha256').update(bytes).digest()),
+});
+
+/** Stores the texts as chunks, and their manifest. */
+async function store(blobs: Pick<BlobStore, 'write'>, ...texts: readonly string[]): Promise<BlobHash> {
+  const chunks = texts.map((text) => Buffer.from(text));
+  const nodes = manifestOf(chunks.map(chunkOf), digestBlob);
+  for (const bytes of [...chunks, ...nodes.map((node) => node.bytes)]) await blobs.write(bytes, { part: true });
+  return nodes.at(-1)!.digest.hash;
+}
+
+describe('a file of stored chunks', () => {
+  it('reads as one that was uploaded, and stays as it is when it comes again', () =>
+    withFiles(async ({ files, store: blobs }) => {
+      const root = await store(blobs, 'one, ', 'two');
+      const added = await files.addStored('numbers', root, { contentType: 'text/plain' });
+      expect(added).toMatchObject({ name: 'numbers', version: 1, size: 8, chunkCount: 2, contentType: 'text/plain' });
+      expect(`${await bytesOf((await files.open(added.fileId)).bytes())}`).toBe('one, two');
+      expect(await files.addStored('numbers', root)).toEqual(added);
+      expect(await files.addStored('numbers', await store(blobs, 'three'))).toMatchObject({ version: 2 });
+      // An earlier content is a change, too.
+      expect(await files.addStored('numbers', root)).toMatchObject({ version: 3 });
+      await expect(files.addStored('numbers', root, { ifExists: 'fail' })).rejects.toMatchObject({
+        code: 'already_exists',
+      });
+    }));
+
+  it('has each part of its manifest read once', async () => {
+    const blobs = new MemoryStore();
+    const root = await store(blobs, ...Array.from({ length: limits.manifestRowsCountMax + 1 }, (_, i) => `${i}`));
+    const open = vi.spyOn(blobs, 'open');
+    expect(await storedManifest(blobs, root)).toMatchObject({ chunkCount: limits.manifestRowsCountMax + 1 });
+    const parts = open.mock.calls.map(([hash]) => formatHash(hash)).filter((name) => name !== formatHash(root));
+    expect([parts.length, new Set(parts).size]).toEqual([2, 2]);
+  });
+
+  it('is refused unless all of it is there, as it says', () =>
+    withFiles(async ({ files, store: blobs }) => {
+      const refused = { code: 'failed_precondition' };
+      const { digest, sha256 } = chunkOf(Buffer.from('here'));
+      await blobs.write(Buffer.from('here'));
+      const leaves = [
+        encodeLeaf([chunkOf(Buffer.from('not here'))]),
+        encodeLeaf([{ digest: toDigest(digest.hash, 5), sha256 }]),
+        Buffer.from('no manifest'),
+      ];
+      for (const leaf of leaves) {
+        const { digest: root } = await blobs.write(leaf);
+        await expect(files.addStored('refused', root.hash)).rejects.toMatchObject(refused);
+      }
+      await expect(files.addStored('refused', chunkOf(Buffer.from('none')).digest.hash)).rejects.toMatchObject(refused);
+      expect(await files.findByName('refused')).toBeUndefined();
+    }));
+});

@@ -1,0 +1,115 @@
+// Blobs by their SHA-256 are the blobs of the store, and stored once.
+
+import { createHash } from 'node:crypto';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type BlobHash, toHash } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { Sha256Store, sha256Digest } from '../../../src/names/reference/sha256-store.js';
+import type { LocalStore } from '../../../src/store/cas/local-store.js';
+import { shareHolds } from '../../../src/store/gc/holds.js';
+import { Promises, sharePromises } from '../../../src/store/gc/leases.js';
+import { PromisingStore } from '../../../src/store/gc/leasing-store.js';
+import { openStoreIn } from '../../support/local-store.js';
+import { seededRandom } from '../../support/random.js';
+
+let directory: string;
+let store: LocalStore;
+let named: Sha256Store;
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'cairn-sha256-'));
+  store = await openStoreIn(directory);
+  named = new Sha256Store({ store, notes: store.notes, durability: 'disk' });
+});
+afterAll(async () => {
+  await store.close();
+  await rm(directory, { recursive: true });
+});
+
+const random = seededRandom(11);
+
+async function* inPieces(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += 30_000) yield bytes.subarray(at, at + 30_000);
+}
+
+async function readAll(hash: BlobHash): Promise<Uint8Array | undefined> {
+  const handle = await named.open(hash);
+  if (handle === undefined) return undefined;
+  const bytes = await handle.read({ start: 0, end: handle.digest.size });
+  await handle.close();
+  return bytes;
+}
+
+it.each([10, 65_536, 300_000])('finds %i bytes by both names, and stores them once', async (size) => {
+  const bytes = random.bytes(size);
+  const digest = sha256Digest(bytes);
+  expect(await named.stat([digest.hash])).toEqual([undefined]);
+  const before = await store.usage();
+  expect(await named.write(inPieces(bytes), { expect: digest })).toMatchObject({ digest, existed: false });
+  expect(await named.write(bytes, { expect: digest })).toMatchObject({ digest, existed: true });
+  const own = await store.write(bytes);
+  expect(own.existed).toBe(true);
+  expect(await named.stat([digest.hash, own.digest.hash], { kept: true })).toEqual([{ size }, undefined]);
+  expect(Buffer.compare((await readAll(digest.hash))!, bytes)).toBe(0);
+  expect(await store.usage()).toEqual({ blobs: before.blobs + 1, bytes: before.bytes + size });
+});
+
+it('has a name for a blob that was stored under its own before', async () => {
+  const bytes = random.bytes(100);
+  await store.write(bytes);
+  const digest = sha256Digest(bytes);
+  expect(await named.stat([digest.hash])).toEqual([undefined]);
+  const [written] = await named.writeMany([{ digest, bytes }]);
+  expect(written).toMatchObject({ existed: true });
+  expect(await named.stat([digest.hash])).toEqual([{ size: 100 }]);
+});
+
+it('stores nothing that is not what its name says', async () => {
+  const before = await store.usage();
+  for (const size of [100, 100_000]) {
+    const [right, wrong] = [random.bytes(size), random.bytes(size)];
+    const digest = sha256Digest(right);
+    for (const bytes of [wrong, right.subarray(1)]) {
+      const writing = named.write(inPieces(bytes), { expect: digest });
+      await expect(writing).rejects.toMatchObject({ code: 'digest_mismatch' });
+    }
+    const [outcome] = await named.writeMany([{ digest, bytes: wrong }]);
+    expect(outcome).toBeInstanceOf(CairnError);
+  }
+  expect(await store.usage()).toEqual(before);
+});
+
+it('promises a blob to whoever finds it by its other name', async () => {
+  const bytes = random.bytes(100);
+  const digest = sha256Digest(bytes);
+  await named.write(bytes, { expect: digest });
+  const promises = new Promises(sharePromises(60, 64));
+  for (let second = 0; second < 100; second++) promises.passSecond();
+  const promising = new PromisingStore({ store, promises, holds: shareHolds(64) });
+  const asked = new Sha256Store({ store: promising, notes: store.notes, durability: 'disk' });
+  const { hash } = digestBlob(bytes);
+  expect(promises.isRunning(hash)).toBe(false);
+  await asked.stat([digest.hash], { kept: true });
+  expect(promises.isRunning(hash)).toBe(true);
+});
+
+it('always has the empty blob', async () => {
+  const empty = toHash(createHash('sha256').digest());
+  expect(await named.stat([empty])).toEqual([{ size: 0 }]);
+  expect(await readAll(empty)).toHaveLength(0);
+});
+
+it('does not wait for bytes that somebody else has brought meanwhile', async () => {
+  const bytes = random.bytes(200_000);
+  const digest = sha256Digest(bytes);
+  async function* stalling(): AsyncGenerator<Uint8Array> {
+    yield bytes.subarray(0, 1000);
+    await new Promise(() => {});
+  }
+  const stalled = named.write(stalling(), { expect: digest });
+  await named.write(inPieces(bytes), { expect: digest });
+  expect(await stalled).toMatchObject({ digest, existed: true });
+});

@@ -1,0 +1,115 @@
+import { expect, it, vi } from 'vitest';
+import { systemClock } from '../../../src/base/clock.js';
+import { limits } from '../../../src/base/limits.js';
+import { FollowedRows } from '../../../src/meta/followed-rows.js';
+import { prefixRange } from '../../../src/meta/keys.js';
+import { streamKeys } from '../../../src/names/stream/stream-rows.js';
+import { liveStreamsSuite } from '../../conformance/live-streams.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { openMemoryKv, openRetained } from '../../support/retained.js';
+
+liveStreamsSuite('rows in memory', openMemoryKv);
+
+const never = new AbortController().signal;
+const record = (text: string) => ({ timestamp: 0, isMetadata: false, bytes: Buffer.from(text) });
+
+it('stays in pieces while the disk has no room for it once more, and says so', async () => {
+  const clock = new ManualClock();
+  const { streamsOf } = await openRetained({ clock });
+  let freeBytes = 4;
+  const streams = await streamsOf('n0', { diskSpace: async () => ({ totalBytes: 100, freeBytes }) });
+  await streams.append('cam', [record('1234')]);
+  const stopped = await streams.stop('cam');
+  await expect(streams.settled(stopped, never)).rejects.toMatchObject({ code: 'no_space' });
+  const pieces: Uint8Array[] = [];
+  for await (const bytes of streams.bytes(stopped, { start: 0 }, never)) pieces.push(bytes);
+  expect(Buffer.concat(pieces).toString()).toBe('1234');
+  freeBytes = 100;
+  clock.advance(limits.streamRoomPauseMilliseconds);
+  await expect.poll(async () => (await streams.find('cam')).blob).toBeDefined();
+  await streams.close();
+});
+
+it('is as long as it was for somebody who looked it up before its end', async () => {
+  const { streamsOf } = await openRetained();
+  const streams = await streamsOf('n0');
+  await streams.append('cam', [record('1234')]);
+  const live = await streams.find('cam');
+  await streams.settled(await streams.stop('cam'), never);
+  await streams.close();
+  expect(await streams.partsFromNow(live)).toEqual([{ start: 4 }]);
+  expect((await streams.status(live)).size).toBe(4);
+});
+
+it('is not called damaged by a node that has not heard yet that it is gone', async () => {
+  const { streamsOf, kv } = await openRetained();
+  const streams = await streamsOf('n0');
+  await streams.append('cam', [record('1234')]);
+  const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: streamKeys.tailsPrefix, onFailed: () => {} });
+  await rows.close();
+  const other = await streamsOf('n1', { rows });
+  const stream = await other.find('cam');
+  await streams.remove('cam');
+  await expect.poll(() => kv.count(prefixRange(streamKeys.allPieces()))).toBe(0);
+  await expect(other.bytes(stream, { start: 0 }, never).next()).rejects.toMatchObject({ code: 'not_found' });
+  await streams.close();
+  await other.close();
+});
+
+it('is not taken for another that has its key now', async () => {
+  const { streamsOf } = await openRetained();
+  const streams = await streamsOf('n0');
+  await streams.append('cam', [record('1')]);
+  const stopped = await streams.stop('cam');
+  await streams.remove('cam');
+  await streams.append('cam', [record('2')]);
+  await expect(streams.settled(stopped, never)).rejects.toMatchObject({ code: 'not_found' });
+  await streams.close();
+});
+
+it('begins with one transaction, and stores what comes next while it gets what came before', async () => {
+  const kv = await openMemoryKv();
+  const { plain, streamsOf } = await openRetained({ kv });
+  const streams = await streamsOf('n0');
+  const original = kv.txn.bind(kv);
+  const txn = vi.spyOn(kv, 'txn');
+  const writer = await streams.publish('cam');
+  expect(txn).toHaveBeenCalledTimes(1);
+
+  let commit = () => {};
+  const committing = new Promise<void>((resolve) => {
+    commit = resolve;
+  });
+  txn.mockImplementation(async (request) => {
+    await committing;
+    return original(request);
+  });
+  const storedCount = async () => (await plain.usage()).blobs;
+  async function* source() {
+    yield [record('1')];
+    await expect.poll(storedCount).toBe(1);
+    yield [record('2')];
+    await expect.poll(storedCount).toBe(2);
+    commit();
+  }
+  const taking = writer.takeAll(source());
+  const ends: number[] = [];
+  for await (const end of writer.ends()) ends.push(end);
+  await taking;
+  expect(ends).toEqual([1, 2]);
+  await streams.close();
+});
+
+it('keeps no publisher waiting whose records nobody stores', async () => {
+  const { streamsOf } = await openRetained();
+  const streams = await streamsOf('n0');
+  const writer = await streams.publish('cam');
+  async function* source() {
+    for (;;) yield [{ ...record(''), bytes: new Uint8Array(1 << 20) }];
+  }
+  const taking = writer.takeAll(source());
+  await new Promise(setImmediate);
+  writer.close();
+  await taking;
+  await streams.close();
+});

@@ -1,0 +1,32 @@
+import { describe, expect, it } from 'vitest';
+import { defaultWorkers, serverConfig } from '../../../src/server/config/config.js';
+
+describe('defaultWorkers', () => {
+  it.each([
+    [1, 0],
+    [2, 2],
+    [3, 3],
+    [64, 4],
+  ])('on %i processors: %i', (processors, want) => {
+    expect(defaultWorkers(processors)).toBe(want);
+  });
+
+  it('are for servers that run by themselves', () => {
+    expect(serverConfig().workers).toBe(0);
+  });
+});
+
+it('defaults are safe ones, and settings replace them', () => {
+  expect(serverConfig()).toMatchObject({
+    listen: [{ face: 'all', host: '127.0.0.1', port: 9000 }],
+    durability: 'disk',
+    transportTokens: 'optional',
+    corsOrigins: [],
+    insecure: false,
+  });
+  expect(serverConfig({ insecure: true, data: '/x' })).toMatchObject({
+    insecure: true,
+    data: '/x',
+    durability: 'disk',
+  });
+});

@@ -1,0 +1,68 @@
+import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, it, vi } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { connect } from '../../../src/client/client.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { CheckedTables } from '../../../src/server/open/checked-tables.js';
+import { serveDirectory } from '../../support/full-store.js';
+import { ManualClock } from '../../support/manual-clock.js';
+
+const root = await mkdtemp(join(tmpdir(), 'cairn-tables-'));
+const data = join(root, 'data');
+await serveDirectory(data, async (url) => {
+  const files = new FileClient({ addresses: [url], retryCount: 0 });
+  await files.uploadBatch(Array.from({ length: 200 }, (_, i) => ({ name: `file ${i}`, content: Buffer.from([i]) })));
+  files.close();
+});
+// LevelDB makes a table of its log when it is opened again.
+await serveDirectory(data, async () => {});
+const meta = join(data, 'meta');
+const table = join(meta, (await readdir(meta)).find((name) => name.endsWith('.ldb'))!);
+const sound = await readFile(table);
+afterAll(() => rm(root, { recursive: true }));
+
+async function damage(path: string): Promise<void> {
+  const bytes = Buffer.from(sound);
+  // Rows of the files, which no start reads.
+  bytes[Math.floor(bytes.length * 0.75)]! ^= 1;
+  await writeFile(path, bytes);
+}
+
+it('finds a table that has changed, once a day, and takes one that is being written for whole', async () => {
+  const copy = join(root, 'meta');
+  await cp(meta, copy, { recursive: true });
+  const path = join(copy, table.slice(meta.length + 1));
+  const clock = new ManualClock();
+  const tables = new CheckedTables({ clock, directories: async () => [copy] });
+  const rest = vi.fn(async () => {});
+  await tables.refuseDamaged(rest);
+  expect(rest).toHaveBeenCalledTimes((await readdir(copy)).filter((name) => name.endsWith('.ldb')).length);
+  await damage(path);
+  await tables.refuseDamaged(rest);
+
+  clock.advance(limits.tableCheckMilliseconds);
+  const written = tables.refuseDamaged(rest);
+  await expect.poll(() => clock.waiting).toBe(1);
+  await writeFile(path, sound);
+  clock.advance(limits.tableAgainMilliseconds);
+  await written;
+
+  await damage(path);
+  clock.advance(limits.tableCheckMilliseconds);
+  const refused = expect(tables.refuseDamaged(rest)).rejects.toMatchObject({ code: 'corrupt' });
+  await expect.poll(() => clock.waiting).toBe(1);
+  clock.advance(limits.tableAgainMilliseconds);
+  await refused;
+});
+
+it('keeps all chunks while the metadata is damaged', async () => {
+  await damage(table);
+  await serveDirectory(data, async (url) => {
+    const client = connect(url);
+    const collecting = (await client.retention()).collect({ trustMetadata: true });
+    await expect(collecting.next().then(() => collecting.next())).rejects.toMatchObject({ code: 'corrupt' });
+    client.close();
+  });
+});

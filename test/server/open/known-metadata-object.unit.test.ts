@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { knownMetadataObject } from '../../../src/server/open/known-metadata-object.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+
+it('remembers the last metadata in a single object, and writes it no more often than it must', async () => {
+  const objects = new MemoryObjectStore();
+  let now = 0;
+  const open = () => knownMetadataObject(objects, { monotonic: () => now });
+  const place = open();
+  expect(await place.read()).toBeUndefined();
+  await place.write({ id: 'cairn-1', revision: 7 });
+  await place.write({ id: 'cairn-1', revision: 8 }, true);
+  expect(await open().read()).toEqual({ id: 'cairn-1', revision: 7 });
+  now += limits.bucketKnownMilliseconds;
+  await place.write({ id: 'cairn-1', revision: 9 }, true);
+  expect(await open().read()).toEqual({ id: 'cairn-1', revision: 9 });
+  // One server does not trust it any more, and another one does again.
+  for (const [revision, by] of [
+    [Number.MAX_SAFE_INTEGER, open()],
+    [10, place],
+  ] as const) {
+    await by.write({ id: 'cairn-1', revision });
+    expect(await open().read()).toEqual({ id: 'cairn-1', revision });
+    expect(objects.objects.size).toBe(1);
+  }
+});
+
+it('takes the greatest where a server has died before it deleted the others, in whatever order they are listed', async () => {
+  const objects = new MemoryObjectStore();
+  for (const revision of [8, 10, 9])
+    await objects.put(`known/${`${revision}`.padStart(16, '0')}-a`, [Buffer.from('\n')]);
+  expect(await knownMetadataObject(objects, { monotonic: () => 0 }).read()).toEqual({ id: 'a', revision: 10 });
+});

@@ -1,0 +1,199 @@
+// A server whose blobs are in an object store: everything works, nothing of the blobs is on its disk, and what does not fit together is
+// refused.
+
+import { cp, mkdir, readdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { connect } from '../../../src/client/client.js';
+import { FileClient } from '../../../src/client/files/file-client.js';
+import { LevelKv } from '../../../src/meta/level-kv.js';
+import { type ServerConfig, serverConfig } from '../../../src/server/config/config.js';
+import type { Finding } from '../../../src/server/offline/fsck/finding.js';
+import { fsck } from '../../../src/server/offline/fsck/fsck.js';
+import { fsckBucket } from '../../../src/server/offline/fsck/fsck-bucket.js';
+import { rebuildBucket, rebuildIndex } from '../../../src/server/offline/rebuild.js';
+import { noteStore } from '../../../src/store/replicated/placement/lost-store.js';
+import { withDirectory } from '../../support/local-store.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+import { seededRandom } from '../../support/random.js';
+import { serve } from '../../support/served.js';
+
+const film = seededRandom(1).bytes(3_000_000);
+
+function inBucket(data: string, objects: Map<string, Uint8Array>, settings: Partial<ServerConfig> = {}) {
+  const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
+  return serve(undefined, { data, bucket, ...settings });
+}
+
+const codeOf = (starting: ReturnType<typeof serve>) =>
+  starting.then(async ({ server }) => {
+    await server.close();
+    return 'ok';
+  }, errorCode);
+
+it('keeps blobs and files in the bucket, also when all of its disk but the metadata is lost', () =>
+  withDirectory(async (data) => {
+    const objects = new Map<string, Uint8Array>();
+    const first = await inBucket(data, objects);
+    const client = connect(first.url);
+    const { digest } = await client.put(Buffer.from('hello'));
+    const { digest: unwanted } = await client.put(Buffer.from('bye'));
+    expect(await client.delete([unwanted.hash])).toEqual([true]);
+    const files = new FileClient({ addresses: [first.url], retryCount: 0 });
+    const { file_id: fileId } = await files.upload('film', film);
+    const { file_id: otherId } = await files.upload('other', film.subarray(1_000_000));
+    await files.delete(otherId);
+    client.close();
+    await first.server.close();
+
+    await rm(join(data, 'bucket'), { recursive: true });
+    const second = await inBucket(data, objects);
+    const again = connect(second.url);
+    const filesAgain = new FileClient({ addresses: [second.url], retryCount: 0 });
+    expect(await again.stat([digest.hash, unwanted.hash])).toMatchObject([{ size: 5 }, undefined]);
+    expect(Buffer.compare(await filesAgain.download(fileId), film)).toBe(0);
+    again.close();
+    await second.server.close();
+  }));
+
+it('refuses buckets, metadata and directories that do not belong together', () =>
+  withDirectory(async (directory) => {
+    const objects = new Map<string, Uint8Array>();
+    const [one, two] = [join(directory, 'one'), join(directory, 'two')];
+    const put = async (starting: ReturnType<typeof serve>) => {
+      const { server, url } = await starting;
+      const client = connect(url);
+      await client.put(Buffer.from('hello'));
+      client.close();
+      await server.close();
+    };
+    await put(inBucket(one, objects));
+    // Another server, with metadata of its own.
+    expect(await codeOf(inBucket(two, objects))).toBe('failed_precondition');
+    // The same server, with another bucket, or with none.
+    expect(await codeOf(inBucket(one, new Map()))).toBe('failed_precondition');
+    expect(await codeOf(serve(undefined, { data: one }))).toBe('failed_precondition');
+    expect(await codeOf(inBucket(one, objects))).toBe('ok');
+    // A directory with blobs.
+    const three = join(directory, 'three');
+    await put(serve(undefined, { data: three }));
+    expect(await codeOf(inBucket(three, new Map()))).toBe('failed_precondition');
+    // Metadata of a cluster that would not start again.
+    const four = join(directory, 'four');
+    await mkdir(four);
+    const kv = await LevelKv.open({ directory: join(four, 'meta'), nodeId: 'test' });
+    await noteStore(kv, 'other', 'a store');
+    await kv.close();
+    expect(await codeOf(inBucket(four, new Map()))).toBe('failed_precondition');
+  }));
+
+it('refuses at once what it cannot do with a bucket', () =>
+  withDirectory(async (data) => {
+    const objects = new Map<string, Uint8Array>();
+    expect(await codeOf(inBucket(data, objects, { workers: 1 }))).toBe('invalid_argument');
+    expect(objects.size).toBe(0);
+    expect(await readdir(data)).toEqual([]);
+  }));
+
+it('lets blobs go that nobody uses, as a cache, and none that a name needs', () =>
+  withDirectory(async (data) => {
+    const objects = new Map<string, Uint8Array>();
+    const bytesMax = 10_000_000;
+    const { server, url } = await inBucket(data, objects, { cache: { bytesMax, keepSeconds: 1 } });
+    const files = new FileClient({ addresses: [url], retryCount: 0 });
+    const { file_id: fileId } = await files.upload('film', film);
+    const client = connect(url);
+    const random = seededRandom(2);
+    for (let i = 0; i < 10; i++) await client.put(random.bytes(1_000_000));
+    const storedBytes = async () =>
+      Number(/cairn_store_bytes (\d+)/.exec(await (await fetch(`${url}/metrics`)).text())?.[1]);
+    // Up to that part of its size a cache is left alone. The last blobs may have come after it had made room.
+    await expect.poll(storedBytes).toBeLessThanOrEqual(0.85 * bytesMax);
+    expect(Buffer.compare(await files.download(fileId), film)).toBe(0);
+    client.close();
+    await server.close();
+  }));
+
+it('does not take the directory of a server with a bucket for a store of its own', () =>
+  withDirectory(async (data) => {
+    expect(await codeOf(inBucket(data, new Map()))).toBe('ok');
+    const progress = { expect() {}, advance() {} };
+    const checking = fsck({ data, repair: false, cutMetadata: false, onFinding() {}, progress });
+    expect(await checking.catch(errorCode)).toBe('failed_precondition');
+    expect(await rebuildIndex(data).catch(errorCode)).toBe('failed_precondition');
+  }));
+
+it('checks a bucket, says what names have lost, and takes its word', () =>
+  withDirectory(async (data) => {
+    const objects = new Map<string, Uint8Array>();
+    const { server, url } = await inBucket(data, objects);
+    const files = new FileClient({ addresses: [url], retryCount: 0 });
+    await files.upload('film', film);
+    const client = connect(url);
+    for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await client.put(Buffer.from(`${i}`));
+    client.close();
+    await server.close();
+    const config = (settings: Partial<ServerConfig> = {}) => {
+      const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
+      return serverConfig({ data, bucket, logLevel: 'silent', ...settings });
+    };
+    const check = async (settings?: Partial<ServerConfig>) => {
+      const found: Finding[] = [];
+      const options = { data, repair: false, cutMetadata: false, progress: { expect() {}, advance() {} } };
+      await fsckBucket(config(settings), { ...options, onFinding: (finding) => found.push(finding) });
+      return found.map(({ what }) => what);
+    };
+    const before = [...objects.keys()];
+    expect(await check({ maintenanceIntervalMilliseconds: 1 })).toEqual([]);
+    expect([...objects.keys()]).toEqual(before);
+    const [lost] = [...objects.keys()].filter((name) => /^log\/.*\/1-/.test(name));
+    objects.delete(lost!);
+    expect((await check()).join()).toMatch(/the bucket does not have it,.*the blob is .*needed by .*"film"/);
+    expect((await rebuildBucket(config())).lost).toBeGreaterThan(0);
+    expect((await check()).join()).toMatch(/^the blob is missing; needed by .*"film"/);
+  }));
+
+it('gives a backup what build tools have stored', () =>
+  withDirectory(async (data) => {
+    const { server, url } = await inBucket(data, new Map(), { gateways: ['http'] });
+    expect((await fetch(`${url}/cache/builds/key`, { method: 'PUT', body: 'built' })).ok).toBe(true);
+    const client = connect(url);
+    const notes: Uint8Array[] = [];
+    for await (const { value } of (await client.retention()).notes()) notes.push(value);
+    expect(Buffer.concat(notes).toString()).toContain('"key":"key"');
+    client.close();
+    await server.close();
+  }));
+
+it('collects nothing when the metadata had to be told what the bucket has', () =>
+  withDirectory(async (directory) => {
+    const data = join(directory, 'data');
+    const objects = new Map<string, Uint8Array>();
+    const put = async (text: string) => {
+      const { server, url } = await inBucket(data, objects);
+      const client = connect(url);
+      await client.put(Buffer.from(text));
+      client.close();
+      await server.close();
+    };
+    const [meta, backup] = [join(data, 'meta'), join(directory, 'backup')];
+    await put('before');
+    await cp(meta, backup, { recursive: true });
+    await put('after');
+    await rm(meta, { recursive: true });
+    await cp(backup, meta, { recursive: true });
+    const bucket = { url: 's3://test', cacheBytesMax: 2 ** 24, objects: new MemoryObjectStore(objects) };
+    const rebuilt = await rebuildBucket(serverConfig({ data, bucket, logLevel: 'silent' }));
+    expect(rebuilt).toMatchObject({ found: 1, isTrusted: false });
+    const { server, url } = await inBucket(data, objects);
+    const client = connect(url);
+    const collect = async (trustMetadata: boolean) => {
+      for await (const _collected of (await client.retention()).collect({ trustMetadata }));
+    };
+    await expect(collect(false)).rejects.toMatchObject({ code: 'failed_precondition' });
+    await collect(true);
+    client.close();
+    await server.close();
+  }));

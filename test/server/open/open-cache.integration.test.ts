@@ -1,0 +1,56 @@
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { emptyDigest } from '../../../src/base/digest.js';
+import { serverConfig } from '../../../src/server/config/config.js';
+import { savePromises, takePromises } from '../../../src/server/open/leases-file.js';
+import { startServer } from '../../../src/server/server.js';
+import { Promises, sharePromises } from '../../../src/store/gc/leases.js';
+
+let data: string;
+
+beforeEach(async () => {
+  data = await mkdtemp(join(tmpdir(), 'cairn-open-cache-'));
+});
+afterEach(() => rm(data, { recursive: true }));
+
+const start = () =>
+  startServer(
+    serverConfig({
+      ...{ data, logLevel: 'silent', listen: [{ face: 'all', host: '127.0.0.1', port: 0 }] },
+      cache: { bytesMax: 2 ** 30, keepSeconds: 60 },
+    }),
+  );
+
+it('touches nothing in a directory that is no store', async () => {
+  await writeFile(join(data, 'promises'), 'to myself');
+  await expect(start()).rejects.toMatchObject({ code: 'failed_precondition' });
+  expect(await readFile(join(data, 'promises'), 'utf8')).toBe('to myself');
+});
+
+it('leaves its promises when it stops, and takes them when it starts', async () => {
+  for (let round = 0; round < 2; round++) {
+    const server = await start();
+    expect(await readdir(data)).not.toContain('promises');
+    await server.close();
+    expect(await readdir(data)).toContain('promises');
+  }
+});
+
+it('keeps the ends of promises, and forgets them where the file is damaged', async () => {
+  const before = sharePromises(60);
+  const promises = new Promises(before);
+  for (let second = 0; second < 100; second++) promises.passSecond();
+  promises.give([emptyDigest.hash]);
+  const endAfter = async () => {
+    const after = sharePromises(60);
+    await takePromises(data, after);
+    return [new Promises(after).now, new Promises(after).endOf(emptyDigest.hash)];
+  };
+  await savePromises(data, before);
+  expect(await endAfter()).toEqual([100, 161]);
+  await savePromises(data, before);
+  await writeFile(join(data, 'promises'), 'x', { flag: 'r+' });
+  expect(await endAfter()).toEqual([0, 60]);
+});

@@ -1,0 +1,45 @@
+import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { systemRandom } from '../../../src/base/random.js';
+import { bucketDirectory } from '../../../src/server/open/data-directory.js';
+import { openOutboards } from '../../../src/server/open/open-outboards.js';
+import { BucketNodes } from '../../support/bucket-nodes.js';
+import { openStoreIn, withDirectory } from '../../support/local-store.js';
+import { seededRandom } from '../../support/random.js';
+
+it('removes outboards with their blobs, and those that an earlier process left behind', () =>
+  withDirectory(async (directory) => {
+    const store = await openStoreIn(directory, { durability: 'memory' });
+    const files = () => readdir(join(directory, 'outboards'));
+    await mkdir(join(directory, 'outboards'));
+    await writeFile(join(directory, 'outboards', 'f'.repeat(64)), 'left behind');
+    const outboards = openOutboards(store, { data: directory }, systemRandom);
+    try {
+      await expect.poll(files).toEqual([]);
+      const { digest } = await store.write(seededRandom(1).bytes(2_000_000));
+      await (await outboards.open(digest)).close();
+      expect((await files()).length).toBe(1);
+      await store.delete([digest.hash]);
+      await expect.poll(files).toEqual([]);
+    } finally {
+      await outboards.close();
+      await store.close();
+    }
+  }));
+
+it('keeps those of blobs in a bucket on this disk', () =>
+  withDirectory(async (data) => {
+    const nodes = await BucketNodes.open();
+    const directory = bucketDirectory(data);
+    const store = await nodes.start({ directory });
+    const outboards = openOutboards(store, { data }, systemRandom);
+    try {
+      const { digest } = await store.write(seededRandom(1).bytes(2_000_000));
+      await (await outboards.open(digest)).close();
+      expect(await readdir(join(directory, 'outboards'))).toHaveLength(1);
+    } finally {
+      await outboards.close();
+      await nodes.close();
+    }
+  }));

@@ -1,0 +1,52 @@
+// What a collector learns of calls at a server. `test/e2e/replicas.system.test.ts` follows one over several.
+
+import { expect, it } from 'vitest';
+import { connect } from '../../../src/client/connect.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { serve } from '../../support/served.js';
+import { TraceCollector } from '../../support/trace-collector.js';
+
+const caller = { traceId: '0af7651916cd43dd8448eb211c80319c', spanId: 'b7ad6b7169203331' };
+
+it('tells of calls by every protocol, and of what they wait for', async () => {
+  const collector = await TraceCollector.start();
+  const { server, url } = await serve(new MemoryStore(), { openTelemetry: collector.variables, nodeId: 'one' });
+  const client = connect(url);
+  try {
+    const headers = { traceparent: `00-${caller.traceId}-${caller.spanId}-01` };
+    const form = new FormData();
+    form.set('file', new Blob(['hello']), 'hello');
+    await (await fetch(`${url}/api/v1/files`, { method: 'POST', headers, body: form })).text();
+    await (await fetch(`${url}/healthz`)).text();
+    await client.put(new TextEncoder().encode('by gRPC'));
+    await (await client.metadata()).status();
+    await expect.poll(() => collector.spans.map(({ name }) => name)).toContain('cairn.v1.MetaService/GetMetaStatus');
+    const { spans } = collector;
+    const upload = spans.find(({ parentSpanId }) => parentSpanId === caller.spanId);
+    expect(upload).toMatchObject({
+      ...{ traceId: caller.traceId, name: 'POST /api/v1/files', isFailure: false },
+      attributes: {
+        'cairn.protocol': 'http',
+        'cairn.code': 'ok',
+        'client.address': expect.stringContaining('127.0.0.1'),
+      },
+      source: { 'service.name': 'cairn', 'service.instance.id': 'one' },
+    });
+    const waitedFor = spans.filter(({ parentSpanId }) => parentSpanId === upload!.spanId).map(({ name }) => name);
+    expect(waitedFor).toContain('metadata txn');
+    const first = spans.filter(({ parentSpanId }) => parentSpanId === '').map(({ name }) => name);
+    expect(first).toContain('cairn.v1.BlobService/BatchWrite');
+    expect(first).not.toContain('GET /healthz');
+  } finally {
+    client.close();
+    await server.close();
+    collector.close();
+  }
+});
+
+it('goes without traces where the variables of the machine make no sense', async () => {
+  const openTelemetry = { OTEL_EXPORTER_OTLP_ENDPOINT: 'nowhere' };
+  const { server, url } = await serve(new MemoryStore(), { openTelemetry });
+  expect((await fetch(`${url}/healthz`)).status).toBe(200);
+  await server.close();
+});

@@ -1,0 +1,65 @@
+// What a worker passes on, here to an owner that is an ordinary server of HTTP/1.1.
+
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { Agent, createServer, type IncomingMessage, request, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, it } from 'vitest';
+import { Forwarder } from '../../../src/server/threads/forwarder.js';
+import { listenForTunnels } from '../../../src/server/threads/forwarding-sockets.js';
+import { portParts } from '../../support/stream-memory.js';
+
+interface Worker {
+  /** Asks the worker, and resolves when the answer has begun. */
+  ask(): Promise<IncomingMessage>;
+}
+
+async function throughWorker(owner: Server, work: (worker: Worker) => Promise<void>): Promise<void> {
+  const data = await mkdtemp(join(tmpdir(), 'cairn-forwarder-'));
+  const tunnels = await listenForTunnels(data, [(socket) => owner.emit('connection', socket)]);
+  const forwarder = new Forwarder({ ...portParts(), path: tunnels.paths[0]!, idleMilliseconds: 100 });
+  const worker = createServer((request, response) => forwarder.request(request, response)).listen(0, '127.0.0.1');
+  await once(worker, 'listening');
+  const { port } = worker.address() as AddressInfo;
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  try {
+    await work({
+      async ask() {
+        const [answer] = await once(request({ agent, port, host: '127.0.0.1' }).end(), 'response');
+        return answer;
+      },
+    });
+  } finally {
+    agent.destroy();
+    worker.close();
+    await tunnels.close();
+    await rm(data, { recursive: true });
+  }
+}
+
+it('answers a client whose connection to the owner has been idle', async () => {
+  const owner = createServer({ keepAliveTimeout: 2000 }, (_request, response) => response.end('from the owner'));
+  await throughWorker(owner, async ({ ask }) => {
+    const connected = once(owner, 'connection');
+    expect(await text(await ask())).toBe('from the owner');
+    const [tunnel] = await connected;
+    if (!tunnel.closed) await once(tunnel, 'close');
+    expect(await text(await ask())).toBe('from the owner');
+  });
+});
+
+it('passes on that an answer has begun before its first byte has come', async () => {
+  let end = (_bytes: string) => {};
+  const owner = createServer((_request, response) => {
+    end = (bytes) => response.end(bytes);
+    response.flushHeaders();
+  });
+  await throughWorker(owner, async ({ ask }) => {
+    const answer = await ask();
+    end('late');
+    expect(await text(answer)).toBe('late');
+  });
+});

@@ -1,0 +1,45 @@
+// Parts that clients hold at one node of a bucket while another collects, and that the simulation would notice if they were lost.
+
+import { describe, expect, it } from 'vitest';
+import { findPlantedBug } from '../../support/find-planted-bug.js';
+import { itRandom } from '../../support/it-random.js';
+import type { SeededRandom } from '../../support/random.js';
+import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
+import { SimulatedNames } from '../../support/simulated-names.js';
+
+/** Clients that hold and name parts, and others who collect them. */
+async function nameParts(random: SeededRandom, isCalm: boolean, bug?: PlantedBug): Promise<SimulatedNames> {
+  const bucket = new SimulatedBucket(random, bug);
+  try {
+    await bucket.open(3, isCalm);
+    const names = new SimulatedNames(bucket, random);
+    const people = [names.client(), names.client(), names.client(), names.collector(), names.collector()];
+    await Promise.all([isCalm ? bucket.peace(20_000) : bucket.nemesis(60_000), ...people]);
+    await bucket.check();
+    await names.check();
+    return names;
+  } finally {
+    await bucket.close();
+  }
+}
+
+itRandom('keeps parts that clients of any node hold or have named, and no others', 2, async (random) => {
+  const { brokenHoldsCount, deletedCount } = await nameParts(random, true);
+  expect(brokenHoldsCount).toBe(0);
+  expect(deletedCount).toBeGreaterThan(0);
+  // Holds end when their node is taken for dead, but names stay.
+  await nameParts(random, false);
+});
+
+describe('a planted bug is found', () => {
+  it('clients of other nodes hold nothing', async () => {
+    const isBroken = async (random: SeededRandom) =>
+      (await nameParts(random, true, 'clients of other nodes hold nothing')).brokenHoldsCount > 0 || undefined;
+    expect(await findPlantedBug(1, isBroken)).toBe(true);
+  });
+
+  it('roots are stored in any epoch', async () => {
+    const live = async (random: SeededRandom) => void (await nameParts(random, false, 'roots are stored in any epoch'));
+    expect(String(await findPlantedBug(5, live))).toMatch(/is gone/);
+  });
+});

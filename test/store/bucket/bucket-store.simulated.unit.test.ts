@@ -1,0 +1,35 @@
+// What must hold while the nodes of a bucket come and go, and that the simulation would notice if it did not.
+
+import { describe, expect, it } from 'vitest';
+import { findPlantedBug } from '../../support/find-planted-bug.js';
+import { itRandom } from '../../support/it-random.js';
+import type { SeededRandom } from '../../support/random.js';
+import { type PlantedBug, SimulatedBucket } from '../../support/simulated-bucket.js';
+
+async function live(random: SeededRandom, bug?: PlantedBug): Promise<void> {
+  const bucket = new SimulatedBucket(random, bug);
+  try {
+    await bucket.open(3);
+    // Nodes delete few objects while others are killed or frozen.
+    const time = bug === 'objects are deleted at once' ? bucket.peace(90_000) : bucket.nemesis(90_000);
+    await Promise.all([time, ...Array.from({ length: 4 }, () => bucket.client())]);
+    await bucket.check();
+  } finally {
+    await bucket.close();
+  }
+}
+
+itRandom('tells one story on all nodes, and loses nothing', 5, (random) => live(random));
+
+describe('a planted bug is found', () => {
+  it.each<{ bug: PlantedBug; seed: number }>([
+    { bug: 'nobody looks at the end of the order', seed: 50 },
+    { bug: 'a node takes itself for alive for ever', seed: 33 },
+    { bug: 'changes are made twice', seed: 74 },
+    { bug: 'deletions wait for nobody', seed: 20 },
+    { bug: 'objects are deleted at once', seed: 9 },
+    { bug: 'all deletions are forgotten', seed: 5 },
+  ])('$bug', async ({ bug, seed }) => {
+    expect(await findPlantedBug(seed, (random) => live(random, bug))).toBeDefined();
+  });
+});

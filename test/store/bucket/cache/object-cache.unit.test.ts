@@ -1,0 +1,133 @@
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { errorCode } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
+import type { ByteRange } from '../../../../src/base/range.js';
+import type { OpenFile } from '../../../../src/lib/log/file-system.js';
+import { ObjectCache } from '../../../../src/store/bucket/cache/object-cache.js';
+import { FaultFileSystem } from '../../../support/fault-file-system.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { seededRandom } from '../../../support/random.js';
+
+const page = limits.cachePageBytes;
+let cache: ObjectCache;
+
+/** Counts the requests. */
+class CountedObjects extends MemoryObjectStore {
+  readonly ranges: ByteRange[] = [];
+
+  override get(name: string, range?: ByteRange): Promise<Uint8Array | undefined> {
+    this.ranges.push(range!);
+    return super.get(name, range);
+  }
+}
+
+async function open(objects: MemoryObjectStore, pages: number, fs = new FaultFileSystem()): Promise<void> {
+  await fs.makeDirectory('/disk');
+  cache = await ObjectCache.open({ objects, fs, path: '/disk/cache', bytesMax: pages * page });
+}
+
+async function read(name: string, size: number, { start, end }: ByteRange, isShared = false): Promise<Uint8Array> {
+  const target = new Uint8Array(end - start);
+  const length = await cache.fileOf(name, size, isShared).read(target, start);
+  return target.subarray(0, length);
+}
+
+afterEach(() => cache.close());
+
+describe('a cache of objects', () => {
+  it('fetches what is missing, once, for all who want it', async () => {
+    const objects = new CountedObjects();
+    const bytes = seededRandom(1).bytes(10 * page + 5);
+    await objects.put('a', [bytes]);
+    await open(objects, 100);
+    const range = { start: 3 * page + 7, end: 5 * page + 9 };
+    const reads = await Promise.all(Array.from({ length: 5 }, () => read('a', bytes.length, range)));
+    for (const found of reads) expect(Buffer.compare(found, bytes.subarray(range.start, range.end))).toBe(0);
+    expect(objects.ranges).toEqual([{ start: 3 * page, end: 6 * page }]);
+    await expect.poll(() => read('a', bytes.length, { start: 0, end: 1 }).then(({ length }) => length)).toBe(1);
+    await read('a', bytes.length, range);
+    expect(objects.ranges).toHaveLength(2);
+    expect(cache.reads).toEqual({ hits: 5, misses: 2 });
+    expect(await read('a', bytes.length, { start: 10 * page, end: 11 * page })).toEqual(bytes.subarray(10 * page));
+  });
+
+  it('fetches the neighbours of small blobs with them', async () => {
+    const objects = new CountedObjects();
+    await objects.put('a', [new Uint8Array(40 * page)]);
+    await open(objects, 100);
+    await read('a', 40 * page, { start: 17 * page, end: 17 * page + 10 }, true);
+    expect(objects.ranges).toEqual([{ start: 16 * page, end: 32 * page }]);
+  });
+
+  it('needs no request for what was just written here', async () => {
+    const objects = new CountedObjects();
+    await open(objects, 100);
+    const bytes = seededRandom(2).bytes(3 * page);
+    cache.keep('a', bytes);
+    for (let i = 0; i < 3; i++) expect(await read('a', bytes.length, { start: 5, end: 9 })).toEqual(bytes.slice(5, 9));
+    expect(objects.ranges).toEqual([]);
+  });
+
+  it('reads pages with one call that came together', async () => {
+    const fs = new FaultFileSystem();
+    const create = fs.create.bind(fs);
+    let file: OpenFile;
+    fs.create = async (path) => {
+      file = await create(path);
+      return file;
+    };
+    const objects = new MemoryObjectStore();
+    const bytes = seededRandom(2).bytes(12 * page);
+    await objects.put('a', [bytes]);
+    await open(objects, 100, fs);
+    const range = { start: 7, end: 11 * page + 9 };
+    const fileRead = vi.spyOn(file!, 'read');
+    const readAgain = async () => {
+      fileRead.mockClear();
+      expect(await read('a', bytes.length, range)).toEqual(bytes.slice(range.start, range.end));
+      return fileRead.mock.calls.length;
+    };
+    await readAgain();
+    await expect.poll(readAgain).toBe(1);
+  });
+
+  it('has the right bytes when there is room for few of them, or for none', async () => {
+    const random = seededRandom(3);
+    const objects = new CountedObjects();
+    const all = Array.from({ length: 4 }, () => random.bytes(random.between(1, 9 * page)));
+    for (const [i, bytes] of all.entries()) await objects.put(`${i}`, [bytes]);
+    for (const pages of [0, 5, 20]) {
+      await cache?.close();
+      await open(objects, pages);
+      for (let round = 0; round < 50; round++) {
+        const reads = Array.from({ length: 6 }, async () => {
+          const i = random.below(all.length);
+          const start = random.below(all[i]!.length);
+          const end = random.between(start + 1, all[i]!.length);
+          const found = await read(`${i}`, all[i]!.length, { start, end }, random.chance(0.3));
+          return Buffer.compare(found, all[i]!.subarray(start, end));
+        });
+        expect(await Promise.all(reads)).toEqual(reads.map(() => 0));
+      }
+    }
+  });
+
+  it('says that an object is missing, and finds it later', async () => {
+    const objects = new CountedObjects();
+    await open(objects, 10);
+    expect(await read('a', 5, { start: 0, end: 5 }).catch(errorCode)).toBe('not_found');
+    await objects.put('a', [Buffer.from('hello')]);
+    const text = () => read('a', 5, { start: 0, end: 5 }).then(String, errorCode);
+    await expect.poll(text).toBe('104,101,108,108,111');
+  });
+
+  it('fetches anew what was forgotten', async () => {
+    const objects = new CountedObjects();
+    await objects.put('a', [Buffer.from('hello')]);
+    await open(objects, 10);
+    await read('a', 5, { start: 0, end: 5 });
+    cache.forget('a');
+    await read('a', 5, { start: 0, end: 5 });
+    expect(objects.ranges).toHaveLength(2);
+  });
+});

@@ -1,0 +1,182 @@
+// Metadata that was restored or copied deletes nothing in the bucket.
+
+import { expect, it } from 'vitest';
+import { sleep } from '../../../../src/base/clock.js';
+import type { Digest } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
+import { keyText, textKey } from '../../../../src/meta/keys.js';
+import type { KvStore, Operation } from '../../../../src/meta/kv.js';
+import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
+import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
+import { beatPrefix, generationKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { type BucketNodes, readWhole, withTurningNodes } from '../../../support/bucket-nodes.js';
+import { seededRandom } from '../../../support/random.js';
+import { openMemoryKv } from '../../../support/retained.js';
+
+const maintained = { maintenanceIntervalMilliseconds: 1000 };
+const random = seededRandom(1);
+const large = () => random.bytes(2 * limits.sharedObjectBlobBytesMax);
+const blobObjects = (nodes: BucketNodes) => [...nodes.objects.keys()].filter((name) => /^(log|large)\//.test(name));
+
+async function writeSmall(store: BucketStore, count: number): Promise<Digest[]> {
+  const written: Digest[] = [];
+  for (let i = 0; i < count; i++) written.push((await store.write(random.bytes(100))).digest);
+  return written;
+}
+
+/** A second metadata with the rows that the first has now. */
+async function cloneMetadata(nodes: BucketNodes) {
+  const rows = new MemoryRowDb();
+  await rows.write(await nodes.backUp());
+  return openMemoryKv(rows);
+}
+
+it('deletes nothing of an idle deployment on the word of a copy of its metadata', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const original = await nodes.start(maintained);
+    const written = [...(await writeSmall(original, 8)), (await original.write(large())).digest];
+    const needed = blobObjects(nodes);
+    const kv = await cloneMetadata(nodes);
+    const copy = await nodes.start({ ...maintained, kv });
+    // Enough for a pack, before the original has responded to the probe.
+    await writeSmall(copy, limits.bucketPackObjectsCountMin).catch(() => {});
+    await sleep(clock, 2 * limits.bucketFirstSweepMilliseconds);
+
+    expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
+    await expect(copy.write(random.bytes(10))).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.delete([written.at(-1)!.hash])).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.stat([written[0]!.hash], { kept: true })).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.rebuild()).rejects.toMatchObject({ code: 'failed_precondition' });
+    expect(needed.filter((name) => !nodes.objects.has(name))).toEqual([]);
+    for (const digest of written) await readWhole(copy, digest);
+    await writeSmall(original, 1);
+  }));
+
+it('probes also when a command has ended the sessions in the copy before', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const original = await nodes.start(maintained);
+    await writeSmall(original, 1);
+    const kv = await cloneMetadata(nodes);
+    const command = await nodes.start({ kv, isGuest: true });
+    await sleep(clock, 2 * limits.bucketSilenceMilliseconds);
+    await command.close();
+    const copy = await nodes.start({ ...maintained, kv });
+    await sleep(clock, 2 * limits.bucketProbeResponseMilliseconds);
+    expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
+  }));
+
+it('refuses writes with restored metadata from its first moment, until a rebuild', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start(maintained);
+    const bytes = large();
+    const { digest } = await first.write(bytes);
+    const backup = await nodes.backUp();
+    await first.delete([digest.hash]);
+    const later = await writeSmall(first, 2);
+    await sleep(clock, 10_000);
+    await first.close();
+    await nodes.restore(backup);
+
+    const second = await nodes.start(maintained);
+    // The metadata would say that it is there already.
+    await expect(second.write(bytes)).rejects.toMatchObject({ code: 'unavailable' });
+    expect(() => second.refuseForgetful()).toThrow();
+    const command = await nodes.start({ isGuest: true });
+    expect(await command.rebuild()).toMatchObject({ blobs: 2, lost: 1 });
+    await command.close();
+    await sleep(clock, 2 * limits.bucketBeatMilliseconds);
+    expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
+    expect((await second.write(bytes)).existed).toBe(false);
+    for (const each of [digest, ...later]) await readWhole(second, each);
+  }));
+
+it('collects nothing with a snapshot that is newer than the last generation, and older than the last write', () =>
+  withTurningNodes(async (nodes) => {
+    const first = await nodes.start(maintained);
+    const { digest } = await first.write(large(), { part: true });
+    const backup = await nodes.backUp();
+    await writeSmall(first, 2);
+    await first.close();
+    await nodes.restore(backup);
+    const second = await nodes.start(maintained);
+    await expect(second.condemn([digest.hash], 'unneeded')).rejects.toMatchObject({ code: 'failed_precondition' });
+  }));
+
+it('goes on deleting after a crash, and keeps few generations', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start(maintained);
+    const written: Digest[] = [];
+    for (let i = 0; i < 4; i++) written.push((await first.write(large())).digest);
+    // What a crash leaves: the session is in the metadata, and the bucket has no mark of its end.
+    const [backup, objects] = [await nodes.backUp(), new Set(nodes.objects.keys())];
+    await first.close();
+    await nodes.restore(backup);
+    for (const name of nodes.objects.keys()) if (!objects.has(name)) nodes.objects.delete(name);
+
+    const servers = [await nodes.start(maintained), await nodes.start(maintained)];
+    for (const [i, { hash }] of written.entries()) {
+      await servers[i % 2]!.delete([hash]);
+      await sleep(clock, 10_000);
+    }
+    const count = (folder: string) => [...nodes.objects.keys()].filter((name) => name.startsWith(folder)).length;
+    expect(count('large/')).toBe(0);
+    expect(count('generation/')).toBeLessThanOrEqual(3);
+    expect(servers.map(({ isSuperseded }) => isSuperseded)).toEqual([false, false]);
+  }));
+
+it('notices restored metadata that has forgotten a single write of a server that was killed', () =>
+  withTurningNodes(async (nodes, clock) => {
+    const first = await nodes.start();
+    await sleep(clock, limits.bucketProbePollMilliseconds);
+    const backup = await nodes.backUp();
+    await writeSmall(first, 1);
+    await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+    await first.close();
+    for (const name of nodes.objects.keys()) if (name.includes('/end-')) nodes.objects.delete(name);
+    await nodes.restore(backup);
+    expect((await nodes.start()).isSuperseded).toBe(true);
+  }));
+
+/** A connection whose metadata can be replaced. Its open watches stay silent then, as those of etcd do for a future revision. */
+function connectTo(kv: KvStore) {
+  const link = { kv, isDelayingUpkeep: false };
+  const isUpkeep = (operation: Operation) =>
+    operation.kind === 'put' &&
+    [beatPrefix, keyText(generationKey)].some((key) => keyText(operation.key).startsWith(key));
+  const txn: KvStore['txn'] = (request, ...rest) =>
+    link.isDelayingUpkeep && request.success?.some(isUpkeep)
+      ? Promise.reject(new CairnError('unavailable', 'no connection yet'))
+      : link.kv.txn(request, ...rest);
+  const get = (_: KvStore, name: 'get') => (name === ('txn' as string) ? txn : link.kv[name].bind(link.kv));
+  return { link, kv: new Proxy(kv, { get }) };
+}
+
+it.each(['its own writes', 'the writes of a server that is gone'])(
+  'notices under a running server that the metadata has lost %s, but no heartbeat and no generation',
+  (lost) =>
+    withTurningNodes(async (nodes, clock) => {
+      const [own, other] = [connectTo(nodes.kv), connectTo(nodes.kv)];
+      const store = await nodes.start({ ...maintained, kv: own.kv });
+      const writer = lost === 'its own writes' ? store : await nodes.start({ kv: other.kv });
+      const { digest } = await store.write(large(), { part: true });
+      await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
+      for (const { link } of [own, other]) link.isDelayingUpkeep = true;
+      await sleep(clock, limits.bucketBeatMilliseconds / 4);
+      const restored = await cloneMetadata(nodes);
+      const later = await writeSmall(writer, 3);
+      await store.list({ limit: 1 });
+      // Other clients of the metadata may raise its revision before this server is back.
+      for (let i = 0; writer === store && i < 10; i++) {
+        await restored.txn({ success: [{ kind: 'put', key: textKey('other'), value: textKey('') }] });
+      }
+      Object.assign(own.link, { kv: restored, isDelayingUpkeep: false });
+
+      await sleep(clock, 2 * limits.bucketBeatMilliseconds);
+      const collecting = store.condemn([digest.hash], 'unneeded');
+      await expect(collecting).rejects.toMatchObject({ code: 'failed_precondition' });
+      expect(store.difference.forgotten).toBeGreaterThanOrEqual(later.length);
+      await store.rebuild();
+      for (const each of [digest, ...later]) await readWhole(store, each);
+    }),
+);

@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
+import { CairnError, errorCode } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
+import { textKey } from '../../../../src/meta/keys.js';
+import { encodeNumber, lastChangeKey, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
+import { OwnChanges } from '../../../../src/store/bucket/log/session-changes.js';
+import { seededRandom } from '../../../support/random.js';
+import { openMemoryKv } from '../../../support/retained.js';
+import { TurnClock } from '../../../support/turn-clock.js';
+
+it('gives up all that waits for the metadata when the time of each is over', async () => {
+  const clock = new TurnClock(100);
+  const txn = async () => {
+    throw new CairnError('unavailable', 'the metadata does not answer');
+  };
+  const changes = new OwnChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onOver() {} });
+  const began = clock.monotonic();
+  const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
+  expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
+  expect(clock.monotonic() - began).toBeLessThan(2 * limits.bucketPatienceMilliseconds);
+  clock.stop();
+});
+
+it('changes nothing when others have ended the session', async () => {
+  const kv = await openMemoryKv();
+  const put = (key: Uint8Array, value = key) => ({ kind: 'put', key, value }) as const;
+  await kv.txn({ success: [put(sessionKey('a')), put(lastChangeKey('a'), encodeNumber(0))] });
+  let isOver = false;
+  const onOver = () => {
+    isOver = true;
+  };
+  const changes = new OwnChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onOver });
+  const late = textKey('late');
+  expect(await changes.make({ success: [put(textKey('early'))] })).toBe(true);
+  await kv.txn({ success: endOfSession('a') });
+  await expect(changes.make({ success: [put(late)] })).rejects.toMatchObject({ code: 'unavailable' });
+  expect(isOver).toBe(true);
+  expect(await kv.get(late)).toBeUndefined();
+  await kv.close();
+});

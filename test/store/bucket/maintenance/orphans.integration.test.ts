@@ -1,0 +1,84 @@
+import { expect, it } from 'vitest';
+import type { BlobStore } from '../../../../src/base/blob-store.js';
+import { systemClock } from '../../../../src/base/clock.js';
+import type { Digest } from '../../../../src/base/digest.js';
+import { limits } from '../../../../src/base/limits.js';
+import { BucketNodes, blobItem } from '../../../support/bucket-nodes.js';
+import { seededRandom } from '../../../support/random.js';
+
+const random = seededRandom(1);
+const [small, large, unknown] = [100, 2 * limits.sharedObjectBlobBytesMax, 200].map((size) => random.bytes(size)) as [
+  Uint8Array,
+  Uint8Array,
+  Uint8Array,
+];
+
+async function endOf(store: BlobStore, { hash, size }: Digest): Promise<Uint8Array> {
+  const handle = await store.open(hash);
+  try {
+    return await handle!.read({ start: size - 50, end: size });
+  } finally {
+    await handle?.close();
+  }
+}
+
+/** A bucket whose only server has stored two blobs, and stopped, and how to have the next one look for leftovers. */
+async function openUsed() {
+  let skipped = 0;
+  const nodes = await BucketNodes.open({ ...systemClock, monotonic: () => systemClock.monotonic() + skipped });
+  const first = await nodes.start();
+  const written = [(await first.write(small)).digest, (await first.write(large)).digest];
+  const needed = [...nodes.objects.keys()].filter((name) => !name.startsWith('generation/'));
+  await first.close();
+  const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
+  const sweep = async () => {
+    const second = await nodes.start({ maintenanceIntervalMilliseconds: 10 });
+    skipped = limits.bucketFirstSweepMilliseconds;
+    return second;
+  };
+  return { nodes, written, needed, session, sweep };
+}
+
+it('deletes what servers have left that are gone, but nothing that may be all there is of a blob', async () => {
+  const { nodes, written, needed, session, sweep } = await openUsed();
+  try {
+    const left = [`log/${session}/99-1`, `log/${session}/p9-1`];
+    for (const name of left) nodes.leave(name, [blobItem(small)]);
+    const alone = needed.find((name) => name.startsWith('large/'))!.replace(/\d+-/, '99-');
+    nodes.objects.set(alone, large);
+    const kept = `log/${session}/98-1`;
+    nodes.leave(kept, [blobItem(unknown)]);
+    const second = await sweep();
+    await expect.poll(() => [...left, alone].filter((name) => nodes.objects.has(name))).toEqual([]);
+    expect([...needed, kept].filter((name) => !nodes.objects.has(name))).toEqual([]);
+    expect(second.difference).toEqual({ forgotten: 0, missing: 0 });
+    expect(await endOf(second, written[0]!)).toEqual(small.subarray(-50));
+    expect(await endOf(second, written[1]!)).toEqual(large.subarray(-50));
+  } finally {
+    await nodes.close();
+  }
+});
+
+it.each<{ name: string; leave: (nodes: BucketNodes, session: string) => void }>([
+  {
+    name: 'of a server that the metadata does not know',
+    leave: (nodes) => nodes.leave(`log/${'f'.repeat(16)}/1-0`, [blobItem(unknown)]),
+  },
+  {
+    name: 'of a server that had done more than the metadata knows',
+    leave: (nodes, session) => nodes.leave(`log/${session}/99-1000`, [blobItem(unknown)]),
+  },
+])('deletes nothing when there is an object $name', async ({ leave }) => {
+  const { nodes, session, sweep } = await openUsed();
+  try {
+    nodes.leave(`log/${session}/98-1`, [blobItem(small)]);
+    leave(nodes, session);
+    const before = [...nodes.objects.keys()];
+    const second = await sweep();
+    await expect.poll(() => second.difference.forgotten).toBeGreaterThan(0);
+    expect(before.filter((name) => !nodes.objects.has(name))).toEqual([]);
+    expect(() => second.refuseForgetful()).toThrow('cairn rebuild');
+  } finally {
+    await nodes.close();
+  }
+});

@@ -1,0 +1,162 @@
+// What a bucket knows that its metadata has forgotten.
+
+import { expect, it } from 'vitest';
+import type { BlobStore } from '../../../../src/base/blob-store.js';
+import { type BlobHash, formatHash } from '../../../../src/base/digest.js';
+import { limits } from '../../../../src/base/limits.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { prefixRange, textKey } from '../../../../src/meta/keys.js';
+import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
+import { nameBehind, orderPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { withTurningNodes } from '../../../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../../../support/memory-object-store.js';
+import { type SeededRandom, seededRandom } from '../../../support/random.js';
+
+class Ledger {
+  readonly there = new Map<string, Uint8Array>();
+  readonly deleted: BlobHash[] = [];
+  readonly #random: SeededRandom;
+
+  constructor(random: SeededRandom) {
+    this.#random = random;
+  }
+
+  /** Stores so many blobs, one after the other, so that each has an object, and deletes some of them. */
+  async fill(store: BlobStore, count: number): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const bytes = this.#random.bytes(i % 10 === 0 ? 2 * limits.sharedObjectBlobBytesMax : 100 + i);
+      const { digest } = await store.write(bytes, i % 7 === 0 ? { part: true } : {});
+      this.there.set(formatHash(digest.hash), bytes);
+    }
+    const victims = [...this.there].filter(() => this.#random.chance(0.2));
+    for (const [name, bytes] of victims) {
+      const { hash } = digestBlob(bytes);
+      await store.delete([hash]);
+      this.there.delete(name);
+      this.deleted.push(hash);
+    }
+  }
+
+  async findMissing(store: BlobStore): Promise<string[]> {
+    const missing: string[] = [];
+    for (const [name, bytes] of this.there) {
+      const handle = await store.open(digestBlob(bytes).hash).catch(() => undefined);
+      const end = await handle?.read({ start: bytes.length - 100, end: bytes.length }).catch(() => undefined);
+      await handle?.close();
+      if (end === undefined || Buffer.compare(end, bytes.subarray(-100)) !== 0) missing.push(name);
+    }
+    return missing;
+  }
+}
+
+const maintained = { maintenanceIntervalMilliseconds: 1000 };
+const isTold = (store: BucketStore) => expect.poll(() => store.difference.forgotten).toBeGreaterThan(0);
+
+it('brings back all that metadata from an older backup has forgotten, and deletes nothing before', () =>
+  withTurningNodes(async (nodes) => {
+    const ledger = new Ledger(seededRandom(1));
+    const first = await nodes.start(maintained);
+    await ledger.fill(first, 20);
+    const backup = await nodes.backUp();
+    await ledger.fill(first, 30);
+    // What the backup knows has been packed since.
+    await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
+    await first.close();
+    await nodes.restore(backup);
+
+    const { items } = await nodes.kv.range(prefixRange(textKey(orderPrefix)));
+    const named = new Set(items.map(({ key }) => nameBehind(orderPrefix, key)));
+    const forgotten = [...nodes.objects.keys()].filter((name) => name.startsWith('log/') && !named.has(name));
+    const second = await nodes.start(maintained);
+    await isTold(second);
+    expect(forgotten.filter((name) => !nodes.objects.has(name))).toEqual([]);
+    expect((await ledger.findMissing(second)).length).toBeGreaterThan(0);
+    expect((await second.rebuild()).blobs).toBeGreaterThan(0);
+    await expect.poll(() => second.difference).toEqual({ forgotten: 0, missing: 0 });
+    expect(await ledger.findMissing(second)).toEqual([]);
+    await second.close();
+    const third = await nodes.start(maintained);
+    expect(await ledger.findMissing(third)).toEqual([]);
+  }));
+
+it('makes everything anew from the bucket alone, and leaves deleted what was deleted', () =>
+  withTurningNodes(async (nodes) => {
+    const ledger = new Ledger(seededRandom(2));
+    const first = await nodes.start(maintained);
+    await ledger.fill(first, 50);
+    await first.close();
+    await nodes.restore([]);
+    await expect(nodes.start(maintained)).rejects.toMatchObject({ code: 'failed_precondition' });
+
+    const second = await nodes.start({ ...maintained, takesBucket: true });
+    expect(await second.rebuild()).toMatchObject({ blobs: ledger.there.size, lost: 0 });
+    expect(await ledger.findMissing(second)).toEqual([]);
+    expect((await second.stat(ledger.deleted)).every((stat) => stat === undefined)).toBe(true);
+    expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 0 });
+  }));
+
+it('says which blobs are nowhere, and forgets them', () =>
+  withTurningNodes(async (nodes) => {
+    const ledger = new Ledger(seededRandom(6));
+    const first = await nodes.start();
+    await ledger.fill(first, 5);
+    await first.close();
+    const [lost] = [...nodes.objects.keys()].filter((name) => /^log\/.*\/2-/.test(name));
+    nodes.objects.delete(lost!);
+    const second = await nodes.start();
+    expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 1 });
+    expect((await ledger.findMissing(second)).length).toBe(1);
+    expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 0 });
+  }));
+
+it('forgets nothing that a client of another node stores at that moment', () =>
+  withTurningNodes(async (nodes) => {
+    const bytes = seededRandom(6).bytes(100);
+    const other = await nodes.start();
+    const { digest } = await other.write(bytes);
+    const [lost] = [...nodes.objects.keys()].filter((name) => name.startsWith('log/'));
+    nodes.objects.delete(lost!);
+    const objects = new MemoryObjectStore(nodes.objects);
+    const put = objects.put.bind(objects);
+    let storing: Promise<unknown> | undefined;
+    objects.put = async (...object) => {
+      if (object[0].startsWith('log/')) storing ??= other.write(bytes);
+      await new Promise(setImmediate);
+      await put(...object);
+    };
+    const rebuilding = await nodes.start({ objects });
+    expect(await rebuilding.rebuild()).toMatchObject({ lost: 1 });
+    await storing;
+    expect(await other.stat([digest.hash], { kept: true })).toEqual([{ size: 100 }]);
+  }));
+
+it('does not take for there what was deleted after the backup', () =>
+  withTurningNodes(async (nodes) => {
+    const bytes = seededRandom(6).bytes(2 * limits.sharedObjectBlobBytesMax);
+    const first = await nodes.start(maintained);
+    const { digest } = await first.write(bytes);
+    const backup = await nodes.backUp();
+    await first.delete([digest.hash]);
+    await expect.poll(() => [...nodes.objects.keys()].filter((name) => name.startsWith('large/'))).toEqual([]);
+    await first.close();
+    await nodes.restore(backup);
+    const second = await nodes.start(maintained);
+    expect(await second.rebuild()).toMatchObject({ blobs: 0, lost: 1 });
+    expect((await second.write(bytes)).existed).toBe(false);
+  }));
+
+it('erases the bytes of deleted blobs from shared objects in a purge, beside a running server', () =>
+  withTurningNodes(async (nodes) => {
+    const ledger = new Ledger(seededRandom(7));
+    const server = await nodes.start(maintained);
+    const secret = Buffer.from('a secret that has leaked');
+    const [{ digest }] = await Promise.all([server.write(secret), ledger.fill(server, 3)]);
+    await server.delete([digest.hash]);
+    const isInBucket = () => [...nodes.objects.values()].some((bytes) => Buffer.from(bytes).includes(secret));
+    const command = await nodes.start({ isGuest: true });
+    await command.rebuild();
+    expect(isInBucket()).toBe(true);
+    await command.purge();
+    expect(isInBucket()).toBe(false);
+    expect(await ledger.findMissing(server)).toEqual([]);
+  }));

@@ -1,0 +1,74 @@
+// Notes of a bucket are there for all its servers, and are no blobs.
+
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { limits } from '../../../src/base/limits.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import type { BucketStore } from '../../../src/store/bucket/bucket-store.js';
+import { BucketNodes } from '../../support/bucket-nodes.js';
+import { MemoryObjectStore } from '../../support/memory-object-store.js';
+
+const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
+const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;
+const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
+const read = async ({ notes }: BucketStore, ...names: string[]) => (await notes.read(names.map(keyOf))).map(text);
+
+let nodes: BucketNodes;
+beforeAll(async () => {
+  nodes = await BucketNodes.open();
+});
+afterAll(() => nodes.close());
+
+it('are the last ones written on every server, also when their objects were packed', async () => {
+  const [one, two] = [await nodes.start({ maintenanceIntervalMilliseconds: 10 }), await nodes.start()];
+  const told: number[] = [];
+  two.notes.onWritten = ({ size }) => told.push(size);
+  await one.notes.write([note('a', 'first'), note('b', 'b')]);
+  expect(await read(two, 'a', 'b', 'c')).toEqual(['first', 'b', undefined]);
+  await two.notes.write([note('a', 'second')]);
+  await one.notes.keep([note('a', 'third'), note('c', 'c')]);
+  await expect.poll(() => told).toEqual([5, 1, 6, 1]);
+  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.notes.write([note('often', `${i}`)]);
+  await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
+  const last = `${limits.bucketPackObjectsCountMin - 1}`;
+  for (const store of [one, two, await nodes.start()]) {
+    await expect.poll(() => read(store, 'a', 'b', 'c', 'often')).toEqual(['second', 'b', 'c', last]);
+    expect(store.notes.count).toBe(4);
+    expect((await store.notes.list(undefined, 10)).map(({ bytes }) => text(bytes)).sort()).toEqual(
+      ['second', 'b', 'c', last].sort(),
+    );
+  }
+});
+
+it('are fetched from the bucket together', async () => {
+  const apart = await BucketNodes.open();
+  const writer = await apart.start();
+  for (const name of ['a', 'b']) await writer.notes.write([note(name, name)]);
+  const objects = new MemoryObjectStore(apart.objects);
+  const reader = await apart.start({ objects });
+  const get = objects.get.bind(objects);
+  let meet = () => {};
+  const haveMet = new Promise<void>((resolve) => {
+    meet = resolve;
+  });
+  let count = 0;
+  objects.get = async (...call) => {
+    if (++count === 2) meet();
+    await haveMet;
+    return get(...call);
+  };
+  expect(await read(reader, 'a', 'b')).toEqual(['a', 'b']);
+  await apart.close();
+});
+
+it('are nothing to whoever asks for a blob', async () => {
+  const store = await nodes.start();
+  await store.notes.write([note('no blob', 'a note')]);
+  const key = keyOf('no blob');
+  expect(await store.stat([key])).toEqual([undefined]);
+  expect(await store.open(key)).toBeUndefined();
+  expect(await store.delete([key])).toEqual([false]);
+  expect(await store.list({ limit: 10 })).toEqual([]);
+  const other = Buffer.from('other bytes');
+  await expect(store.write(other, { expect: { hash: key } })).rejects.toMatchObject({ code: 'digest_mismatch' });
+  expect(await read(store, 'no blob')).toEqual(['a note']);
+});

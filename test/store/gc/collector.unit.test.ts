@@ -1,0 +1,385 @@
+// What nothing needs any more goes, and nothing else: not what somebody is just storing or reading.
+
+import { expect, it } from 'vitest';
+import type { Clock } from '../../../src/base/clock.js';
+import { hashHex } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import type { Collected } from '../../../src/store/gc/collector.js';
+import { bytesOf, streamOf } from '../../support/file-service.js';
+import { itRandom } from '../../support/it-random.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { randomSplit, seededRandom } from '../../support/random.js';
+import { openRetained } from '../../support/retained.js';
+
+const random = seededRandom(3);
+const [first, second] = [random.bytes(20_000), random.bytes(20_000)];
+
+it('gives back what a deleted file alone needed, soon', async () => {
+  const clock = new ManualClock();
+  const collected: Collected[] = [];
+  const { plain, files } = await openRetained({ clock, onCollected: (it) => collected.push(it) });
+  await files.upload('stays', second);
+  const left = await plain.usage();
+  const { fileId } = await files.upload('goes', Buffer.concat([first, second]));
+  const both = await plain.usage();
+  await files.delete(fileId);
+  expect(await plain.usage()).toEqual(both);
+  clock.advance(limits.collectionDelayMilliseconds);
+  await expect.poll(() => plain.usage()).toEqual(left);
+  // The pauses of a collection in the background, too, are by the clock.
+  const pausing = () => clock.advance(0) ?? collected;
+  await expect.poll(pausing).toEqual([{ blobs: both.blobs - left.blobs, bytes: both.bytes - left.bytes }]);
+});
+
+it('gives back what is deleted while it looks at all parts before it goes on with those', async () => {
+  const clock = new ManualClock();
+  const asked: number[] = [];
+  let fileId = '';
+  const { plain, files, collector } = await openRetained({
+    clock,
+    adaptNeeded: (needed) => ({
+      find: (blobs) => needed.find(blobs),
+      async findUnneeded(blobs, ...rest) {
+        if (asked.push(blobs.length) === 1) {
+          await files.delete(fileId);
+          clock.advance(limits.collectionDelayMilliseconds);
+        }
+        return needed.findUnneeded(blobs, ...rest);
+      },
+    }),
+  });
+  const file = await files.upload('goes', first);
+  fileId = file.fileId;
+  const needed = (await plain.usage()).blobs;
+  const parts = Array.from({ length: limits.collectedAtOnceCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
+  for (const part of parts) await plain.write(part, { part: true });
+  const collected = await collector.collectAll();
+  // Each step asks again just before it deletes.
+  const steps = asked.filter((_, index) => index % 2 === 0);
+  expect(steps).toEqual([limits.collectedAtOnceCountMax, expect.any(Number), expect.any(Number)]);
+  expect(steps[1]).toBeLessThanOrEqual(needed);
+  expect(collected.blobs).toBe(parts.length + needed);
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('gives back all of a file that goes just when the look at all parts comes across its manifest', async () => {
+  const clock = new ManualClock();
+  const { collectedAtOnceCountMax: step } = limits;
+  let left = 3;
+  let fileId = '';
+  const { plain, files, collector } = await openRetained({
+    clock,
+    adaptNeeded: (needed) => ({
+      find: (blobs) => needed.find(blobs),
+      async findUnneeded(...question) {
+        // Each step asks twice. The file goes when the second step has begun.
+        if (--left === 0) await files.delete(fileId);
+        return needed.findUnneeded(...question);
+      },
+    }),
+  });
+  for (let i = 0; i < 2 * step; i++) await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  // Half of all parts come in the second step. The manifest has to be one of them, and some of the chunks have not.
+  for (let root = ''; root < '9'; ) {
+    if (fileId !== '') await files.delete(fileId);
+    const stored = await files.upload('goes', random.bytes(20_000));
+    fileId = stored.fileId;
+    root = hashHex(stored.manifest);
+  }
+  await collector.collectAll();
+  expect((await plain.usage()).blobs).toBeGreaterThan(0);
+  const pausing = () => clock.advance(limits.collectionDelayMilliseconds) ?? plain.usage();
+  await expect.poll(pausing).toEqual({ blobs: 0, bytes: 0 });
+});
+
+/** On this clock, so much time passes between any two looks at it. Notes how long the collection rests. */
+function busyClock(milliseconds: number) {
+  let time = 0;
+  let beginLook = () => {};
+  const rests: number[] = [];
+  const clock: Clock = {
+    now: () => time,
+    monotonic: () => (time += milliseconds),
+    after(pause, callback) {
+      if (pause === limits.firstCollectionMilliseconds) beginLook = callback;
+      if (pause > limits.backgroundRestMillisecondsMax) return () => {};
+      rests.push(pause);
+      setImmediate(callback);
+      return () => {};
+    },
+  };
+  return { clock, rests, beginLook: () => beginLook() };
+}
+
+it('rests less in the background once something was deleted', async () => {
+  let looksCount = 0;
+  const { clock, rests, beginLook } = busyClock(limits.backgroundRestMillisecondsMax);
+  const { plain, collector } = await openRetained({
+    clock,
+    adaptNeeded: (needed) => ({
+      find: (blobs) => needed.find(blobs),
+      findUnneeded(...question) {
+        // Each step asks twice.
+        if (++looksCount === 3) collector.letGo({ mark: async () => true });
+        return needed.findUnneeded(...question);
+      },
+    }),
+  });
+  for (let i = 0; i < 2 * limits.collectedAtOnceCountMax; i++) {
+    await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  }
+  collector.start();
+  beginLook();
+  await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+  // The last look finds nothing, and may have begun.
+  expect(rests.slice(0, 2)).toEqual([limits.backgroundRestMillisecondsMax, limits.collectionRestMillisecondsMax]);
+  await collector.close();
+});
+
+it('does not rest in the background while somebody waits for a collection', async () => {
+  const { clock, rests, beginLook } = busyClock(limits.backgroundStretchMilliseconds);
+  const { plain, collector } = await openRetained({ clock });
+  const count = 3 * limits.collectedAtOnceCountMax;
+  for (let i = 0; i < count; i++) await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  collector.start();
+  beginLook();
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+  expect(rests).toEqual([]);
+  await collector.close();
+});
+
+it('tries again soon when another server does not answer', async () => {
+  const clock = new ManualClock();
+  const failures: unknown[] = [];
+  const { plain, files } = await openRetained({
+    clock,
+    onFailed: (error) => failures.push(error),
+    adaptNeeded: (needed) => ({
+      find: (blobs) => needed.find(blobs),
+      async findUnneeded(...question) {
+        if (failures.length === 0) throw new CairnError('unavailable', 'another server is away');
+        return needed.findUnneeded(...question);
+      },
+    }),
+  });
+  const { fileId } = await files.upload('goes', first);
+  await files.delete(fileId);
+  clock.advance(limits.collectionDelayMilliseconds);
+  await expect.poll(() => failures.length).toBe(1);
+  expect((await plain.usage()).blobs).toBeGreaterThan(0);
+  clock.advance(limits.collectionRetryMilliseconds);
+  await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('keeps what was stored by itself, whichever came first', async () => {
+  const { plain, files, collector } = await openRetained();
+  const small = Buffer.from('a chunk, and a blob');
+  const before = await plain.write(small);
+  const { fileId } = await files.upload('one', small);
+  const other = await files.upload('two', Buffer.from('a blob later'));
+  const after = await plain.write(Buffer.from('a blob later'));
+  expect([before.existed, after.existed]).toEqual([false, false]);
+  for (const id of [fileId, other.fileId]) await files.delete(id);
+  await collector.collectAll();
+  expect((await plain.list({ limit: 10 })).map(({ hash }) => hashHex(hash)).sort()).toEqual(
+    [before, after].map(({ digest }) => hashHex(digest.hash)).sort(),
+  );
+});
+
+it('keeps what an upload under way has come across', async () => {
+  const { files, collector, plain } = await openRetained();
+  const { fileId } = await files.upload('earlier', first);
+  let goOn = () => {};
+  const stalled = new Promise<void>((resolve) => {
+    goOn = resolve;
+  });
+  let begun = () => {};
+  const hasBegun = new Promise<void>((resolve) => {
+    begun = resolve;
+  });
+  const uploading = files.upload(
+    'later',
+    (async function* () {
+      yield first;
+      begun();
+      await stalled;
+      yield second;
+    })(),
+  );
+  await hasBegun;
+  await files.delete(fileId);
+  await collector.collectAll();
+  goOn();
+  const stored = await uploading;
+  await collector.collectAll();
+  expect(Buffer.compare(await bytesOf((await files.open(stored.fileId)).bytes()), Buffer.concat([first, second]))).toBe(
+    0,
+  );
+  await files.delete(stored.fileId);
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('keeps nodes of a manifest from the moment they are stored', async () => {
+  const { files, collector, plain } = await openRetained();
+  const write = plain.write.bind(plain);
+  plain.write = async (...args) => {
+    const written = await write(...args);
+    // No chunk is as large as a full node.
+    if (written.digest.size > 10_000) await collector.collectAll();
+    return written;
+  };
+  // So long that a node of the manifest is full.
+  const long = random.bytes(700_000);
+  const { fileId } = await files.upload('film', long);
+  expect(Buffer.compare(await bytesOf((await files.open(fileId)).bytes()), long)).toBe(0);
+});
+
+it('lets a deleted file be read to its end', async () => {
+  const { files, collector, plain } = await openRetained();
+  const { fileId } = await files.upload('film', first);
+  const pieces = (await files.open(fileId)).bytes();
+  const { value } = await pieces.next();
+  await files.delete(fileId);
+  await collector.collectAll();
+  expect(Buffer.compare(Buffer.concat([value!, await bytesOf(pieces)]), first)).toBe(0);
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('keeps what a session has received, until it is given up', async () => {
+  const { uploads, files, collector, plain } = await openRetained();
+  const { uploadId } = await uploads.create('film', 40_000);
+  await uploads.append(uploadId, 0, streamOf([first]));
+  await collector.collectAll();
+  await uploads.append(uploadId, 20_000, streamOf([second]));
+  const { fileId } = await uploads.complete(uploadId);
+  await collector.collectAll();
+  expect((await bytesOf((await files.open(fileId)).bytes())).length).toBe(40_000);
+  await files.delete(fileId);
+  const other = await uploads.create('film', 40_000);
+  await uploads.append(other.uploadId, 0, streamOf([first]));
+  await uploads.abort(other.uploadId);
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('collects nothing by metadata that is not the one it knows, unless it is told to', async () => {
+  const { files, collector, plain, place } = await openRetained();
+  const { fileId } = await files.upload('film', first);
+  await files.delete(fileId);
+  const before = await plain.usage();
+  for (const known of [
+    { id: 'another', revision: 1 },
+    { id: 'test', revision: 1_000_000 },
+  ]) {
+    await place.write(known);
+    await expect(collector.collectAll()).rejects.toMatchObject({ code: 'failed_precondition' });
+    expect(await plain.usage()).toEqual(before);
+  }
+  expect(await collector.collectAll({ trustMetadata: true })).toEqual(before);
+  expect(await collector.collectAll()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+it('does not trust older metadata once that has grown', async () => {
+  const { files, collector, plain, place } = await openRetained();
+  await collector.collectAll();
+  const { id, revision } = (await place.read())!;
+  await place.write({ id, revision: revision + 1 });
+  const refused = () => expect(collector.collectAll()).rejects.toThrow('is older than what was here before');
+  await refused();
+  const { fileId } = await files.upload('film', first);
+  await files.delete(fileId);
+  await refused();
+  expect((await plain.usage()).blobs).toBeGreaterThan(0);
+});
+
+it('collects nothing while a file cannot be read as a whole', async () => {
+  const { files, collector, plain } = await openRetained();
+  const stored = await files.upload('film', first);
+  const { fileId } = await files.upload('other', second);
+  await files.delete(fileId);
+  // Its manifest, which says what the file needs.
+  const chunks = new Set(
+    (await files.chunks(stored.fileId, { pageSize: 100 })).items.map(({ digest }) => hashHex(digest.hash)),
+  );
+  const parts = await plain.list({ limit: 1000, partsOnly: true });
+  const manifests = parts.filter(({ hash }) => !chunks.has(hashHex(hash)));
+  await plain.delete([(await files.info(stored.fileId)).manifest]);
+  await expect(collector.collectAll()).rejects.toThrow('version 1 of the file "film" cannot be read as a whole');
+  expect((await plain.usage()).blobs).toBe(parts.length - 1);
+  expect(manifests.length).toBeGreaterThan(1);
+  await files.delete(stored.fileId);
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});
+
+itRandom('never loses a byte of a file, whatever is uploaded, read and deleted beside it', 1, async (random) => {
+  const { files, uploads, collector, plain } = await openRetained();
+  // Few contents, so that files share chunks all the time.
+  const contents = Array.from({ length: 4 }, () => random.bytes(random.between(1, 30_000)));
+  const stored = new Map<string, Buffer>();
+  const pause = async () => {
+    for (let turns = random.below(4); turns > 0; turns--) await new Promise((resolve) => setImmediate(resolve));
+  };
+  const slowly = async function* (bytes: Uint8Array) {
+    for (const piece of randomSplit(random, bytes, random.between(500, 10_000))) {
+      await pause();
+      yield piece;
+    }
+  };
+  const content = () => Buffer.concat([random.pick(contents), random.pick(contents)]);
+  const actors: Record<string, () => Promise<void>> = {
+    async upload() {
+      const bytes = content();
+      const { fileId } = await files.upload(`file ${random.below(1e9)}`, slowly(bytes));
+      stored.set(fileId, bytes);
+    },
+    async resume() {
+      const bytes = content();
+      const { uploadId } = await uploads.create(`file ${random.below(1e9)}`, bytes.length);
+      const half = random.below(bytes.length);
+      await uploads.append(uploadId, 0, slowly(bytes.subarray(0, half)));
+      await pause();
+      await uploads.append(uploadId, half, slowly(bytes.subarray(half)));
+      if (random.chance(0.3)) return uploads.abort(uploadId);
+      stored.set((await uploads.complete(uploadId)).fileId, bytes);
+    },
+    async read() {
+      const [fileId, bytes] = random.pick([...stored, ['', undefined] as const]);
+      if (bytes === undefined) return;
+      const file = await files.open(fileId).catch(() => undefined);
+      if (file === undefined) return;
+      const read: Uint8Array[] = [];
+      for await (const piece of file.bytes()) {
+        read.push(piece);
+        await pause();
+      }
+      expect(Buffer.compare(Buffer.concat(read), bytes)).toBe(0);
+    },
+    async delete() {
+      const [fileId] = random.pick([...stored.keys(), '']).split(' ') as [string];
+      if (stored.delete(fileId)) await files.delete(fileId);
+    },
+    async collect() {
+      await collector.collectAll();
+    },
+  };
+  const names = Object.keys(actors);
+  await Promise.all(
+    Array.from({ length: 6 }, async () => {
+      for (let step = 0; step < 25; step++) {
+        await actors[random.pick(names)]!();
+        await pause();
+      }
+    }),
+  );
+  for (const [fileId, bytes] of stored) {
+    expect(Buffer.compare(await bytesOf((await files.open(fileId)).bytes()), bytes)).toBe(0);
+  }
+  for (const fileId of stored.keys()) await files.delete(fileId);
+  await collector.collectAll();
+  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+});

@@ -1,0 +1,137 @@
+// A store on a real disk that may not grow: what goes, what stays, and what is refused.
+
+import { expect, it } from 'vitest';
+import { type BlobHash, hashHex } from '../../../src/base/digest.js';
+import { errorCode } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { itRandom } from '../../support/it-random.js';
+import { seededRandom } from '../../support/random.js';
+import { keepSeconds, withCache } from '../../support/small-cache.js';
+
+const mib = 2 ** 20;
+
+/** Small ones and large ones, which have files of their own. */
+const sizeAt = (index: number) => (index % 10 === 0 ? 300_000 : 20_000);
+
+it('stays within its size, and lets go what was used least lately', () =>
+  withCache({ bytesMax: 5 * mib }, async ({ store, failures, pass, takenBytes }) => {
+    const random = seededRandom(1);
+    const hashes: BlobHash[] = [];
+    pass(keepSeconds + 1);
+    const first = (await store.write(random.bytes(1000))).digest.hash;
+    for (let index = 0; index < 500; index++) {
+      hashes.push((await store.write(random.bytes(sizeAt(index)))).digest.hash);
+      pass(1);
+      expect(takenBytes()).toBeLessThanOrEqual(5 * mib);
+      // Read all the time.
+      const handle = await store.open(first);
+      expect(handle).toBeDefined();
+      await handle?.close();
+    }
+    const stats = await store.stat(hashes);
+    const left = stats.flatMap((stat, index) => (stat === undefined ? [] : [index]));
+    expect(left.length).toBeGreaterThan(50);
+    // All of the latest, and few that are much older.
+    expect(left.slice(-keepSeconds)).toEqual(hashes.map((_, index) => index).slice(-keepSeconds));
+    expect(left.filter((index) => index < 500 - 3 * left.length)).toEqual([]);
+    expect(failures).toEqual([]);
+  }));
+
+it('keeps every promise, and takes nothing new when there is no room left', () =>
+  withCache({ bytesMax: 4 * mib }, async ({ store, pass }) => {
+    const random = seededRandom(2);
+    const hashes: BlobHash[] = [];
+    const write = async () => {
+      const { digest } = await store.write(random.bytes(100_000));
+      hashes.push(digest.hash);
+    };
+    const refused = await (async () => {
+      for (;;) await write();
+    })().catch((error: unknown) => error);
+    expect(errorCode(refused)).toBe('no_space');
+    expect(String(refused)).toMatch(/try again in \d+ s/);
+    expect(hashes.length).toBeGreaterThan(35);
+    expect((await store.stat(hashes, { kept: true })).every((stat) => stat !== undefined)).toBe(true);
+    await expect(store.write(random.bytes(5 * mib))).rejects.toMatchObject({ code: 'too_large' });
+    // The question above has renewed all of them.
+    pass(keepSeconds - 1);
+    await expect(write()).rejects.toMatchObject({ code: 'no_space' });
+    expect((await store.stat(hashes)).every((stat) => stat !== undefined)).toBe(true);
+    pass(keepSeconds + limits.evictionPauseSeconds);
+    await write();
+    expect((await store.stat(hashes)).filter((stat) => stat === undefined).length).toBeGreaterThan(0);
+  }));
+
+it('counts no second that has not passed since it was started', () =>
+  withCache({ bytesMax: mib }, async ({ promises, pass }) => {
+    expect(promises.now).toBe(0);
+    pass(2);
+    expect(promises.now).toBe(2);
+  }));
+
+it('leaves alone what something needs, and parts of files', async () => {
+  const needed = new Set<string>();
+  await withCache({ bytesMax: 4 * mib, needed }, async ({ store, pass }) => {
+    const random = seededRandom(3);
+    const kept: BlobHash[] = [];
+    for (let index = 0; index < 20; index++) {
+      const { digest } = await store.write(random.bytes(sizeAt(index)), index % 2 === 0 ? { part: true } : {});
+      kept.push(digest.hash);
+      needed.add(hashHex(digest.hash));
+    }
+    for (let index = 0; index < 250; index++) {
+      pass(10);
+      await store.write(random.bytes(sizeAt(index)));
+    }
+    expect((await store.stat(kept)).filter((stat) => stat === undefined)).toEqual([]);
+  });
+});
+
+itRandom('never says that a blob is there which is gone before its time', 1, (random) =>
+  withCache({ bytesMax: 2 * mib }, async ({ store, pass, takenBytes }) => {
+    const blobs = Array.from({ length: 150 }, () => random.bytes(random.between(1, 90_000)));
+    /** Seconds for which blobs must stay still, by their index. */
+    const promised = new Map<number, number>();
+    const hashes: (BlobHash | undefined)[] = [];
+    const actors: Record<string, () => Promise<void>> = {
+      async write() {
+        const index = random.below(blobs.length);
+        try {
+          hashes[index] = (await store.write(blobs[index]!)).digest.hash;
+          promised.set(index, keepSeconds);
+        } catch (error) {
+          expect(errorCode(error)).toBe('no_space');
+        }
+      },
+      async ask() {
+        const index = random.below(blobs.length);
+        const hash = hashes[index];
+        if (hash === undefined) return;
+        const [stat] = await store.stat([hash], { kept: true });
+        if (stat !== undefined) promised.set(index, keepSeconds);
+        else expect(promised.has(index)).toBe(false);
+      },
+      async read() {
+        const [index] = random.pick([...promised.keys(), -1].map((index) => [index] as const));
+        if (index < 0) return;
+        const handle = await store.open(hashes[index]!);
+        expect(handle, 'a promised blob').toBeDefined();
+        await handle?.close();
+      },
+      async wait() {
+        pass(1);
+        for (const [index, seconds] of promised) {
+          if (seconds > 1) promised.set(index, seconds - 1);
+          else promised.delete(index);
+        }
+      },
+    };
+    const names = Object.keys(actors);
+    await Promise.all(
+      Array.from({ length: 4 }, async () => {
+        for (let step = 0; step < 200; step++) await actors[random.pick(names)]!();
+      }),
+    );
+    expect(takenBytes()).toBeLessThanOrEqual(2 * mib);
+  }),
+);

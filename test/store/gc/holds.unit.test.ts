@@ -1,0 +1,79 @@
+import { expect, it } from 'vitest';
+import { type BlobHash, hashKey } from '../../../src/base/digest.js';
+import { hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { holdParts, PartHolds, shareHolds } from '../../../src/store/gc/holds.js';
+import { PassedMarks } from '../../../src/store/gc/marks.js';
+import type { Need } from '../../../src/store/gc/root.js';
+
+const part = (name: string) => hashBytes(Buffer.from(name));
+const [a, b] = [part('a'), part('b')];
+
+function begin() {
+  const shared = shareHolds();
+  const letGo: Need[] = [];
+  const holds = new PartHolds(shared, (need) => letGo.push(need));
+  const released = async () => {
+    const found: string[] = [];
+    for (const need of letGo.splice(0)) await need.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
+    return found;
+  };
+  return { shared, holds, released, find: (...parts: BlobHash[]) => holdParts(shared, parts) };
+}
+
+it('holds what was found since the oldest hold began, until that ends', () => {
+  const { holds, find } = begin();
+  find(a);
+  expect(holds.isHeld(a)).toBe(false);
+  const endFirst = holds.begin();
+  expect(holds.isHeld(a)).toBe(false);
+  find(a);
+  const endSecond = holds.begin();
+  find(b);
+  expect([a, b].map((each) => holds.isHeld(each))).toEqual([true, true]);
+  endFirst();
+  expect([a, b].map((each) => holds.isHeld(each))).toEqual([false, true]);
+  endSecond();
+  expect([a, b].map((each) => holds.isHeld(each))).toEqual([false, false]);
+});
+
+it('holds all parts for whoever copies everything, and has them looked at again then', async () => {
+  const { holds, released } = begin();
+  const endOther = holds.begin();
+  const end = holds.begin(true);
+  expect([a, b].map((each) => holds.isHeld(each))).toEqual([true, true]);
+  end();
+  expect(holds.isHeld(a)).toBe(false);
+  expect(await released()).toEqual([a, b].map(hashKey));
+  endOther();
+});
+
+it('does not lower what another thread has written meanwhile', () => {
+  const { shared, holds, find } = begin();
+  const endFirst = holds.begin();
+  // This thread is held up after it has begun with its question.
+  const slow = {
+    *[Symbol.iterator]() {
+      holds.begin();
+      find(a);
+      yield a;
+    },
+  };
+  holdParts(shared, slow as unknown as BlobHash[]);
+  endFirst();
+  expect(holds.isHeld(a)).toBe(true);
+});
+
+it('has parts looked at again that were not collected, once the oldest hold has ended', async () => {
+  const { holds, find, released } = begin();
+  const endFirst = holds.begin();
+  const endSecond = holds.begin();
+  find(a, b);
+  holds.isHeld(a);
+  endSecond();
+  expect(await released()).toEqual([]);
+  endFirst();
+  endFirst();
+  expect(await released()).toEqual([hashKey(a)]);
+  holds.begin()();
+  expect(await released()).toEqual([]);
+});

@@ -1,0 +1,204 @@
+// What is needed, by roots that are rows with the hashes of their blobs one after the other, held against a look at all rows.
+
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../src/base/clock.js';
+import { type BlobHash, hashKey, toHash } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { hashBytes } from '../../../src/lib/blake3/hasher.js';
+import { prefixRange, textKey } from '../../../src/meta/keys.js';
+import { KvState } from '../../../src/meta/kv-state.js';
+import { LevelKv } from '../../../src/meta/level-kv.js';
+import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
+import { NeededBlobs } from '../../../src/store/gc/reachability.js';
+import type { RootKind } from '../../../src/store/gc/root.js';
+import { itRandom } from '../../support/it-random.js';
+
+const blobs = Array.from({ length: 40 }, (_, i) => hashBytes(Buffer.from(`${i}`)));
+
+function hashesIn(value: Uint8Array): BlobHash[] {
+  return Array.from({ length: value.length / 32 }, (_, i) => toHash(value.slice(32 * i, 32 * i + 32)));
+}
+
+/** Rows `PREFIX/GROUP/NAME`. */
+class TestRoots implements RootKind {
+  /** Keys of rows that were looked into. */
+  read: string[] = [];
+  /** Blobs that cannot be read, and below which all others may lie. */
+  missing: BlobHash | undefined;
+  /** What others do while the next row is looked into. */
+  meanwhile = async () => {};
+
+  constructor(readonly prefix: string) {}
+
+  groupOf = (key: string) => key.slice(0, this.prefix.length + 2);
+
+  root = ({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) => {
+    const name = Buffer.from(key).toString();
+    return {
+      mark: async (marks: { add(blob: BlobHash): void }) => {
+        this.read.push(name);
+        const { meanwhile } = this;
+        this.meanwhile = async () => {};
+        await meanwhile();
+        const needed = hashesIn(value);
+        for (const blob of needed) marks.add(blob);
+        return !needed.some((blob) => this.missing !== undefined && hashKey(blob) === hashKey(this.missing));
+      },
+      describe: async () => name,
+    };
+  };
+}
+
+async function begin() {
+  const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
+  const kinds = [new TestRoots('file/'), new TestRoots('tree/')] as const;
+  const put = (key: string, ...needed: number[]) =>
+    kv.txn({
+      success: [{ kind: 'put', key: textKey(key), value: Buffer.concat(needed.map((blob) => blobs[blob]!)) }],
+    });
+  const remove = (key: string) => kv.txn({ success: [{ kind: 'delete', range: { start: textKey(key) } }] });
+  return { kv, kinds, put, remove, needed: new NeededBlobs({ kv, clock: systemClock, kinds }) };
+}
+
+/** By whom each is needed, in the order of the blobs. */
+async function namesOf(needed: NeededBlobs, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
+  const found = await needed.find(wanted);
+  return Promise.all(wanted.map((blob) => found.get(hashKey(blob))?.describe(blob)));
+}
+
+itRandom('finds exactly what rows need, whatever came and went', 2, async (random) => {
+  const { kv, kinds, put, remove, needed } = await begin();
+  const keys = ['file', 'tree', 'other'].flatMap((kind) => ['a/1', 'a/2', 'b/1'].map((name) => `${kind}/${name}`));
+  for (let step = 0; step < 60; step++) {
+    const key = random.pick(keys);
+    if (random.chance(0.3)) await remove(key);
+    else await put(key, ...Array.from({ length: random.below(5) }, () => random.below(blobs.length)));
+    if (random.chance(0.1)) await kv.compact((await kv.status()).revision);
+    if (random.chance(0.5)) continue;
+    const unneeded = random.chance(0.5) ? await needed.findUnneeded(blobs) : undefined;
+    const names = await namesOf(needed, blobs);
+    if (unneeded !== undefined) expect(unneeded).toEqual(blobs.filter((_, i) => names[i] === undefined));
+    const rows = (await Promise.all(kinds.map(({ prefix }) => kv.range(prefixRange(textKey(prefix)))))).flatMap(
+      ({ items }) => items,
+    );
+    for (const [i, blob] of blobs.entries()) {
+      const holders = rows
+        .filter(({ value }) => hashesIn(value).some((each) => hashKey(each) === hashKey(blob)))
+        .map((row) => Buffer.from(row.key).toString());
+      if (holders.length === 0) expect(names[i]).toBeUndefined();
+      else expect(holders).toContain(names[i]);
+    }
+  }
+});
+
+it('reads all roots once, then what has changed, and a group where something may be needed', async () => {
+  const { kinds, put, remove, needed } = await begin();
+  const [files] = kinds;
+  const read = async (...wanted: number[]) => {
+    files.read = [];
+    const names = await namesOf(
+      needed,
+      wanted.map((blob) => blobs[blob]!),
+    );
+    return { names, read: files.read };
+  };
+  await put('file/a/1', 1);
+  await put('file/a/2', 2);
+  await put('file/b/1', 3);
+  expect(await read(9)).toEqual({ names: [undefined], read: ['file/a/1', 'file/a/2', 'file/b/1'] });
+  expect(await read(8)).toEqual({ names: [undefined], read: [] });
+  await put('file/b/2', 4);
+  await put('other', 8);
+  expect(await read(8)).toEqual({ names: [undefined], read: ['file/b/2'] });
+  expect(await read(2, 8)).toEqual({ names: ['file/a/2', undefined], read: ['file/a/1', 'file/a/2'] });
+  await remove('file/b/1');
+  // It looks once more, and then knows.
+  expect(await read(3)).toEqual({ names: [undefined], read: ['file/b/2'] });
+  expect(await read(3)).toEqual({ names: [undefined], read: [] });
+});
+
+it('finds what has changed while it read all roots', async () => {
+  const { kinds, put, remove, needed } = await begin();
+  await put('file/b/1', 1);
+  await put('file/b/2', 2);
+  kinds[0].meanwhile = async () => {
+    await put('file/a/1', 3);
+    await remove('file/b/2');
+  };
+  const wanted = [1, 2, 3].map((blob) => blobs[blob]!);
+  expect(await needed.findUnneeded(wanted)).toEqual([blobs[2]]);
+  expect(await namesOf(needed, wanted)).toEqual(['file/b/1', undefined, 'file/a/1']);
+});
+
+it('looks again into groups that have lost something, and into no others, to tell what is not needed', async () => {
+  const { kinds, put, remove, needed } = await begin();
+  const [files] = kinds;
+  await put('file/a/1', 1);
+  await put('file/b/1', 2);
+  await put('file/b/2', 3);
+  const all = [1, 2, 3].map((blob) => blobs[blob]!);
+  expect(await needed.findUnneeded(all)).toEqual([]);
+  await remove('file/b/1');
+  files.read = [];
+  expect(await needed.findUnneeded(all)).toEqual([blobs[2]]);
+  await put('file/b/2', 4);
+  expect(await needed.findUnneeded(all)).toEqual([blobs[2], blobs[3]]);
+  expect(await needed.findUnneeded(all)).toEqual([blobs[2], blobs[3]]);
+  expect(files.read).toEqual(['file/b/2', 'file/b/2', 'file/b/2']);
+});
+
+it('trusts no mark of a group in which something cannot be read', async () => {
+  const { kinds, put, needed } = await begin();
+  const [files] = kinds;
+  await put('file/a/1', 1, 2);
+  [, files.missing] = blobs;
+  await needed.find([blobs[9]!]);
+  files.read = [];
+  await needed.find([blobs[9]!]);
+  expect(files.read).toEqual(['file/a/1']);
+});
+
+it('begins anew when it was interrupted below a node', async () => {
+  const { kv, put } = await begin();
+  let fails = true;
+  const kind: RootKind = {
+    prefix: 'file/',
+    groupOf: () => 'file/',
+    root: ({ value }) => ({
+      async mark(marks) {
+        const [node, ...below] = hashesIn(value);
+        if (!marks.enter(node!)) return true;
+        if (fails) throw new CairnError('storage', 'the disk fails');
+        for (const blob of below) marks.add(blob);
+        return true;
+      },
+      describe: async () => 'the root',
+    }),
+  };
+  const needed = new NeededBlobs({ kv, clock: systemClock, kinds: [kind] });
+  fails = false;
+  await needed.find([blobs[1]!]);
+  await put('file/a', 1, 2);
+  fails = true;
+  await expect(needed.find([blobs[2]!])).rejects.toMatchObject({ code: 'storage' });
+  fails = false;
+  expect(await namesOf(needed, [blobs[2]!])).toEqual(['the root']);
+});
+
+it.each([
+  { name: 'has a lower revision', writesCount: 1, isTold: false },
+  { name: 'has caught up with the revision, and the caller says so', writesCount: 3, isTold: true },
+])('reads all roots again when restored metadata $name', async ({ writesCount, isTold }) => {
+  const metadataWith = async (blob: BlobHash, count: number) => {
+    const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'node');
+    for (let i = 0; i < count; i++) await kv.txn({ success: [{ kind: 'put', key: textKey('r/a/1'), value: blob }] });
+    return kv;
+  };
+  let current = await metadataWith(blobs[0]!, 3);
+  const kv = new Proxy(current, { get: (_, name) => Reflect.get(current, name).bind(current) });
+  const needed = new NeededBlobs({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
+  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[1]]);
+  current = await metadataWith(blobs[1]!, writesCount);
+  if (isTold) needed.forget();
+  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[0]]);
+});

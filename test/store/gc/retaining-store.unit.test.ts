@@ -1,0 +1,442 @@
+// What files, uploads and named trees need is not deleted: over their real services, with blobs and metadata in memory.
+
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../src/base/clock.js';
+import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../src/base/digest.js';
+import { CairnError } from '../../../src/base/errors.js';
+import { limits } from '../../../src/base/limits.js';
+import { buildTree } from '../../../src/format/tree/build-tree.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { MemoryStore } from '../../../src/store/cas/memory-store.js';
+import { DeletionEpoch } from '../../../src/store/gc/deletion-epoch.js';
+import { RetainingStore } from '../../../src/store/gc/retaining-store.js';
+import type { Root } from '../../../src/store/gc/root.js';
+import type { SharedBlobs } from '../../../src/store/gc/shared-blobs.js';
+import { streamOf } from '../../support/file-service.js';
+import { ManualClock } from '../../support/manual-clock.js';
+import { seededRandom } from '../../support/random.js';
+import { openMemoryKv, openRetained } from '../../support/retained.js';
+import { file, sorted } from '../../support/trees.js';
+
+const bytes = seededRandom(5).bytes(20_000);
+const hashOf = (content: string) => digestBlob(Buffer.from(content)).hash;
+const here = async () => {};
+const messageOf = (deleting: Promise<unknown>) =>
+  deleting.then(
+    () => 'deleted',
+    (error) => `${error.code}: ${error.message}`,
+  );
+
+/** Stores a tree of small files, their paths as contents. */
+async function planted({ plain }: { readonly plain: MemoryStore }, paths: readonly string[]): Promise<BlobHash> {
+  for (const path of paths) await plain.write(Buffer.from(path));
+  const items = sorted(paths.map((path) => file(path)));
+  return (await buildTree(items, async (_, node) => void (await plain.write(node)))).digest.hash;
+}
+
+it('keeps every blob of a file until the file is deleted', async () => {
+  const { plain, store, files } = await openRetained();
+  const stored = await files.upload('film', bytes);
+  const needed = await plain.list({ limit: 1000 });
+  expect(needed.length).toBe(stored.chunkCount + 1);
+  const loose = (await plain.write(Buffer.from('loose'))).digest.hash;
+  for (const { hash } of needed) {
+    expect(await messageOf(store.delete([loose, hash]))).toBe(
+      `failed_precondition: ${formatHash(hash)} is needed by version 1 of the file "film": only force deletes it`,
+    );
+  }
+  const all = needed.map(({ hash }) => hash);
+  expect(await messageOf(store.delete(all))).toContain(`, and ${all.length - 1} more of these blobs are needed`);
+  expect((await plain.usage()).blobs).toBe(needed.length + 1);
+  expect(await store.delete([loose, hashOf('absent'), hashOf('')])).toEqual([true, false, false]);
+  await files.delete(stored.fileId);
+  expect(await store.delete(all)).toEqual(all.map(() => true));
+});
+
+it('deletes parts alone when it is told to', async () => {
+  const { plain, store } = await openRetained();
+  await plain.write(Buffer.from('part'), { part: true });
+  await plain.write(Buffer.from('own'));
+  expect(await store.delete([hashOf('part'), hashOf('own')], { partsOnly: true })).toEqual([true, false]);
+});
+
+it('keeps what an earlier version needs, and deletes by force', async () => {
+  const { store, files } = await openRetained();
+  await files.upload('film', Buffer.from('first'));
+  await files.upload('film', Buffer.from('second'));
+  expect(await messageOf(store.delete([hashOf('first')]))).toContain('version 1 of the file "film"');
+  expect(await store.delete([hashOf('first')], { force: true })).toEqual([true]);
+  expect(await store.delete([hashOf('first')])).toEqual([false]);
+  expect(await messageOf(store.delete([hashOf('second')]))).toContain('version 2');
+});
+
+it('tells what stands against a deletion, and deletes nothing', async () => {
+  const { plain, store, files } = await openRetained();
+  await files.upload('film', Buffer.from('first'));
+  const loose = (await plain.write(Buffer.from('loose'))).digest.hash;
+  const before = await plain.usage();
+  expect(await messageOf(store.refuseDeletion([loose, hashOf('first')]))).toContain('by version 1 of the file "film"');
+  const asked = store.refuseDeletion([loose]);
+  const deleted = store.delete([hashOf('absent')]);
+  expect([await asked, await deleted, await plain.usage()]).toEqual([undefined, [false], before]);
+});
+
+it('keeps what an upload has brought so far', async () => {
+  const { plain, store, uploads } = await openRetained();
+  const { uploadId } = await uploads.create('film', bytes.length);
+  await uploads.append(uploadId, 0, streamOf([bytes.subarray(0, 15_000)]));
+  const [first] = await plain.list({ limit: 1 });
+  expect(await messageOf(store.delete([first!.hash]))).toContain(`by the upload ${uploadId} of "film"`);
+  await uploads.append(uploadId, 15_000, streamOf([bytes.subarray(15_000)]));
+  const stored = await uploads.complete(uploadId);
+  expect(await messageOf(store.delete([first!.hash]))).toContain('version 1 of the file "film"');
+  expect(stored.size).toBe(bytes.length);
+});
+
+it('keeps every version of a named tree, and says where in it a file is', async () => {
+  const world = await openRetained();
+  const { plain, store, names } = world;
+  const paths = Array.from({ length: 300 }, (_, i) => `photos/${i}`);
+  const [old, young] = [await planted(world, [...paths, 'old']), await planted(world, [...paths, 'young'])];
+  const unnamed = await planted(world, ['unnamed']);
+  for (const tree of [old, young])
+    await names.set({ name: 'album', tree, host: '', itemCount: 301, fileBytes: 0 }, here);
+  expect(await messageOf(store.delete([hashOf('old')]))).toContain('is needed by "old" of the tree "album@1":');
+  expect(await messageOf(store.delete([hashOf('photos/7')]))).toContain('by "photos/7" of the tree "album@2":');
+  expect(await messageOf(store.delete([old]))).toContain('by the tree "album@1":');
+  expect(await store.delete([unnamed, hashOf('unnamed')])).toEqual([true, true]);
+  for (const { hash } of await plain.list({ limit: 1000 })) {
+    expect(await messageOf(store.delete([hash]))).toContain('failed_precondition');
+  }
+  await names.remove('album@1');
+  expect(await store.delete([hashOf('old'), old])).toEqual([true, true]);
+  expect(await messageOf(store.delete([hashOf('photos/7')]))).toContain('album@2');
+});
+
+it('is not misled by a file that holds the bytes of a node', async () => {
+  const world = await openRetained();
+  const { plain, store, names } = world;
+  const inner = await planted(
+    world,
+    Array.from({ length: 200 }, (_, i) => `${i}`),
+  );
+  // One tree has as a file what the next has as its root.
+  const { digest } = (await plain.open(inner))!;
+  const outer = await buildTree([{ ...file('node'), digest }], async (_, node) => void (await plain.write(node)));
+  for (const tree of [outer.digest.hash, inner]) {
+    await names.set({ name: 'nested', tree, host: '', itemCount: 1, fileBytes: 0 }, here);
+  }
+  expect(await messageOf(store.delete([hashOf('117')]))).toContain('"117" of the tree "nested@2"');
+});
+
+it('stores nothing that needs a blob which was deleted since it was looked for', async () => {
+  const world = await openRetained();
+  const { store, files, names } = world;
+  await store.write(Buffer.from('shared'));
+  const write = store.write.bind(store);
+  // The chunk is there already, so the upload does not write it; then it goes.
+  store.write = async (...asked) => {
+    const written = await write(...asked);
+    if (!hashesEqual(written.digest.hash, hashOf('shared'))) return written;
+    store.write = write;
+    expect(await store.delete([hashOf('shared')])).toEqual([true]);
+    return written;
+  };
+  await expect(files.upload('film', Buffer.from('shared'))).rejects.toMatchObject({ code: 'conflict' });
+  expect(await files.findByName('film')).toBeUndefined();
+  await files.upload('film', Buffer.from('shared'));
+
+  const tree = await planted(world, ['a', 'b']);
+  let looks = 0;
+  const look = async () => {
+    looks += 1;
+    const [stat] = await store.stat([hashOf('a')]);
+    if (stat === undefined) throw new Error('torn');
+    if (looks === 1) await store.delete([hashOf('a')]);
+  };
+  await expect(names.set({ name: 'docs', tree, host: '', itemCount: 2, fileBytes: 2 }, look)).rejects.toThrow('torn');
+  expect([looks, await names.count()]).toEqual([2, 0]);
+});
+
+it('asks again what is needed once nobody stores a need', async () => {
+  const plain = new MemoryStore();
+  const { hash } = (await plain.write(Buffer.from('shared'))).digest;
+  const root: Root = { mark: async () => true, describe: async () => 'the root' };
+  const roots = new Map<string, Root>();
+  const store: RetainingStore = new RetainingStore({
+    store: plain,
+    clock: systemClock,
+    kv: await openMemoryKv(),
+    needed: {
+      async find() {
+        const found = new Map(roots);
+        // Behind the look.
+        if (roots.size === 0) await store.storing(here, async () => void roots.set(hashKey(hash), root));
+        return found;
+      },
+      findUnneeded: async (blobs) => [...blobs],
+    },
+  });
+  expect(await messageOf(store.delete([hash]))).toContain('needed by the root');
+});
+
+it('waits for who is storing a need, and holds up who comes after', async () => {
+  const { store, files } = await openRetained();
+  const order: string[] = [];
+  let finish = () => {};
+  const storing = store.storing(here, async () => {
+    await new Promise<void>((resolve) => {
+      finish = resolve;
+    });
+    await files.counts();
+    order.push('stored');
+  });
+  await store.write(Buffer.from('loose'));
+  const deleting = store.delete([hashOf('loose')]).then(() => order.push('deleted'));
+  // Once the deletion waits.
+  await new Promise((resolve) => setTimeout(resolve, 20));
+  const later = store.storing(here, async () => void order.push('stored later'));
+  finish();
+  await Promise.all([storing, deleting, later]);
+  expect(order).toEqual(['stored', 'deleted', 'stored later']);
+});
+
+it('follows the metadata for as long as its history goes back', async () => {
+  const clock = new ManualClock();
+  const { kv, store } = await openRetained({ clock });
+  await store.delete([hashOf('absent')]);
+  const watch = kv.watch.bind(kv);
+  let watched = 0;
+  kv.watch = (...args) => {
+    watched += 1;
+    return watch(...args);
+  };
+  for (let round = 1; round <= 3; round++) {
+    await kv.txn({ success: [{ kind: 'put', key: Buffer.from('other'), value: Buffer.from('') }] });
+    clock.advance(limits.kvHistoryMilliseconds / 2);
+    await expect.poll(() => watched).toBe(round);
+    await expect.poll(() => clock.waiting).toBe(1);
+  }
+  await store.close();
+  expect(clock.waiting).toBe(0);
+});
+
+it('looks again, when nobody stores a need any more, whether a part is needed', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes, { part: true });
+  // Somebody stores a file that needs it, between the two looks.
+  const looks = [[digest.hash], []];
+  const needed = { find: async () => new Map(), findUnneeded: async () => looks.shift() ?? [] };
+  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  expect(await store.sweep([digest.hash])).toEqual([]);
+  expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
+});
+
+it('keeps what an upload needs that ends while the rows are read', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes, { part: true });
+  let looks = 0;
+  const needed = {
+    find: async () => new Map(),
+    async findUnneeded(parts: readonly BlobHash[]) {
+      looks += 1;
+      // Its row is stored, but too late for this look.
+      if (looks === 2) release();
+      return [...parts];
+    },
+  };
+  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  const release = store.hold({
+    async mark(marks) {
+      // It comes to the part after the first look.
+      if (looks === 2) marks.add(digest.hash);
+      return true;
+    },
+  });
+  expect(await store.sweep([digest.hash])).toEqual([]);
+});
+
+it('looks again for what a root needs when another server has begun to delete, and holds that up if need be', async () => {
+  const plain = new MemoryStore();
+  const kv = await openMemoryKv();
+  const letGo: string[] = [];
+  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const store = new RetainingStore({
+    ...{ store: plain, needed, clock: new ManualClock(), kv },
+    onLetGo(need) {
+      void need.mark({ enter: () => true, add: (blob) => void letGo.push(formatHash(blob)) });
+    },
+  });
+  const part = hashOf('part');
+  const held: number[] = [];
+  const elsewhere = new DeletionEpoch(kv);
+  const stored = store.storing(
+    async () => {
+      held.push((await store.findHeld([part])).length);
+      // Other servers delete without a pause, as long as nothing is held.
+      if (held.at(-1) === 0) await elsewhere.begin();
+    },
+    (writer) => writer.txn({ success: [{ kind: 'put', key: Buffer.from('root'), value: part }] }),
+  );
+  expect(await stored).toMatchObject({ succeeded: true });
+  expect(held).toEqual([0, 0, 1]);
+  expect(await store.findHeld([part])).toEqual([]);
+  expect(letGo).toEqual([formatHash(part)]);
+});
+
+it('refuses what cannot be deleted alone, whoever else deletes at the same time', async () => {
+  const plain = new MemoryStore();
+  const [silent, refused, free] = await Promise.all(
+    ['silent', 'refused', 'free'].map(async (text) => (await plain.write(Buffer.from(text))).digest.hash),
+  );
+  const stat = plain.stat.bind(plain);
+  const failure = new CairnError('unavailable', 'nobody who could know answers');
+  plain.stat = async (hashes, options) => {
+    if (hashes.includes(silent!)) throw failure;
+    return stat(hashes, options);
+  };
+  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const ended: (readonly BlobHash[])[] = [];
+  const shared = {
+    takesOrders: true,
+    condemn: async (blobs: readonly BlobHash[]) => ({
+      blobs: blobs.filter((blob) => blob !== refused),
+      refused: new Map([[hashKey(refused!), new CairnError('too_few_replicas', 'one of three')]]),
+      async end(unneeded: readonly BlobHash[]) {
+        ended.push(unneeded);
+        return { deleted: unneeded, spared: [] };
+      },
+    }),
+  };
+  const kv = await openMemoryKv();
+  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv, shared: () => shared });
+  // The first is looked up alone, and the others together.
+  const deletions = [[hashOf('absent')], [silent!], [free!, refused!], [free!]].map((hashes) => store.delete(hashes));
+  const outcomes = await Promise.all(deletions.map((deletion) => deletion.catch(({ code }) => code)));
+  expect(outcomes).toEqual([[true], 'unavailable', 'too_few_replicas', [true]]);
+  expect(ended.at(-1)).toEqual([free]);
+});
+
+it('deletes what is stored again meanwhile, unless that goes on', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes);
+  const needed = { find: async () => new Map(), findUnneeded: async () => [] };
+  let sparedCount = 1;
+  const condemn = async (blobs: readonly BlobHash[]) => ({
+    blobs,
+    async end(unneeded: readonly BlobHash[]) {
+      return sparedCount-- > 0 ? { deleted: [], spared: unneeded } : { deleted: unneeded, spared: [] };
+    },
+  });
+  const shared = () => ({ takesOrders: true, condemn });
+  const store = new RetainingStore({
+    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+  });
+  expect(await store.delete([digest.hash])).toEqual([true]);
+  sparedCount = limits.deletionTriesCountMax;
+  await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'conflict' });
+});
+
+it('has other servers agree that have got a blob while it was found out what needs it', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes);
+  const condemned: number[] = [];
+  const theirs: SharedBlobs = {
+    takesOrders: true,
+    async condemn(blobs) {
+      condemned.push(blobs.length);
+      return { blobs, end: async (unneeded) => ({ deleted: unneeded, spared: [] }) };
+    },
+  };
+  let shared: SharedBlobs | undefined;
+  const needed = {
+    async find() {
+      shared = theirs;
+      return new Map();
+    },
+    findUnneeded: async () => [],
+  };
+  const store = new RetainingStore({
+    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+  });
+  expect(await store.delete([digest.hash])).toEqual([true]);
+  expect(condemned).toEqual([1]);
+});
+
+it('asks nobody about blobs that are known to be out of reach', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes);
+  const needed = {
+    find: () => Promise.reject(new Error('the metadata was asked')),
+    findUnneeded: async () => [],
+  };
+  const refusals = (blobs: readonly BlobHash[]) =>
+    new Map(blobs.map((blob) => [hashKey(blob), new CairnError('too_few_replicas', 'one of three')]));
+  const condemn = () => Promise.reject(new Error('a deletion was begun'));
+  const shared = () => ({ takesOrders: true, refusals, condemn });
+  const store = new RetainingStore({
+    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared },
+  });
+  await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'too_few_replicas' });
+});
+
+it('leaves parts alone that other servers have got while it was found out what needs them', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes, { part: true });
+  let shared: SharedBlobs | undefined;
+  const condemn = () => Promise.reject(new Error('a deletion was begun'));
+  const needed = {
+    find: async () => new Map(),
+    async findUnneeded(parts: readonly BlobHash[]) {
+      shared = { takesOrders: true, condemn };
+      return [...parts];
+    },
+  };
+  const store = new RetainingStore({
+    ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
+  });
+  expect(await store.sweep([digest.hash])).toEqual([]);
+  expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
+});
+
+it('says of a part that is being deleted nothing before that is done', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes, { part: true });
+  const order: string[] = [];
+  const remove = plain.delete.bind(plain);
+  plain.delete = async (...args) => {
+    stats.push(store.stat([digest.hash]).then(([stat]) => order.push(stat === undefined ? 'absent' : 'present')));
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    order.push('deleted');
+    return remove(...args);
+  };
+  const stats: Promise<unknown>[] = [];
+  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  expect(await store.sweep([digest.hash])).toEqual([digest.hash]);
+  await Promise.all(stats);
+  expect(order).toEqual(['deleted', 'absent']);
+});
+
+it('stores a part anew that is being deleted while somebody writes it', async () => {
+  const plain = new MemoryStore();
+  const { digest } = await plain.write(bytes, { part: true });
+  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
+  for (const write of [
+    () => store.write(bytes, { expect: digest, part: true }),
+    () => store.writeMany([{ digest, bytes }], { part: true }),
+  ]) {
+    let writing: Promise<unknown> | undefined;
+    const remove = plain.delete.bind(plain);
+    plain.delete = async (...args) => {
+      writing = write();
+      await new Promise((resolve) => setTimeout(resolve, 5));
+      return remove(...args);
+    };
+    expect(await store.sweep([digest.hash])).toEqual([digest.hash]);
+    await writing;
+    plain.delete = remove;
+    expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
+  }
+});

@@ -1,0 +1,15 @@
+import { expect, it } from 'vitest';
+import { clientNodes, sweepsParts } from '../../../../src/store/replicated/delete/client-nodes.js';
+
+const node = (nodeId: string, isOnline = true, capabilities = [sweepsParts]) => ({ nodeId, isOnline, capabilities });
+
+it('names the nodes that are there', () => {
+  expect(clientNodes([node('a'), node('b', false)], ['a'])).toEqual(['a']);
+});
+
+it.each([
+  { name: 'away', nodes: [node('a'), node('old', false, [])], members: ['a'] },
+  { name: 'known to the metadata alone', nodes: [node('a')], members: ['a', 'old'] },
+])('deletes nothing as long as there is an older node, $name', ({ nodes, members }) => {
+  expect(() => clientNodes(nodes, members)).toThrow('not yet old');
+});

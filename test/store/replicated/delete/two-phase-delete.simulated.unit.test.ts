@@ -1,0 +1,48 @@
+// Parts go when nothing needs them, and none that a client of any node has named or holds. And the simulation would notice.
+
+import { describe, expect, it } from 'vitest';
+import { findPlantedBug } from '../../../support/find-planted-bug.js';
+import { itRandom } from '../../../support/it-random.js';
+import type { SeededRandom } from '../../../support/random.js';
+import { type PlantedBug, SimulatedCluster } from '../../../support/simulated-cluster.js';
+import { SimulatedNames } from '../../../support/simulated-names.js';
+
+/** `rounds` is how often something happens to a node. */
+async function simulate(random: SeededRandom, rounds: number, bug?: PlantedBug): Promise<SimulatedNames> {
+  const cluster = new SimulatedCluster(random, bug);
+  try {
+    await cluster.open(random.between(3, 5));
+    const names = new SimulatedNames(cluster, random);
+    const people = [names.client(), names.client(), names.client(), names.collector(), names.collector()];
+    await Promise.all([rounds > 0 ? cluster.nemesis(rounds) : cluster.peace(10_000), ...people]);
+    await cluster.settled();
+    await names.check();
+    expect(cluster.errors).toEqual([]);
+    return names;
+  } finally {
+    await cluster.close();
+  }
+}
+
+itRandom('keeps its word to clients that hold parts of a cluster, and deletes the others', 2, async (random) => {
+  const { brokenHoldsCount, deletedCount } = await simulate(random, 0);
+  expect(brokenHoldsCount).toBe(0);
+  expect(deletedCount).toBeGreaterThan(0);
+});
+
+itRandom('loses no part that has a name while nodes crash and freeze', 3, async (random) => {
+  await simulate(random, 4);
+});
+
+describe('a planted bug is found', () => {
+  it.each<{ bug: PlantedBug; seed: number }>([
+    { bug: 'holds are not asked for', seed: 1 },
+    { bug: 'roots are stored in any epoch', seed: 32 },
+  ])('$bug', async ({ bug, seed }) => {
+    const found = await findPlantedBug(seed, async (random) => {
+      const { brokenHoldsCount } = await simulate(random, 0, bug);
+      return brokenHoldsCount > 0 ? 'a hold was broken' : undefined;
+    });
+    expect(String(found)).toMatch(/a hold was broken|is gone/);
+  });
+});

@@ -1,0 +1,176 @@
+// Notes lie on several nodes, and the later one wins wherever they meet. Here they are single letters, of which Z is the last.
+
+import { afterEach, expect, it } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
+import { hashKey } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import type { NodeNotes } from '../../../../src/store/replicated/key-records/node-key-records.js';
+import { GroupNotes } from '../../../../src/store/replicated/key-records/partition-key-records.js';
+import { OwnNodeNotes } from '../../../../src/store/replicated/key-records/replica-key-records.js';
+import { ReplicatedNotes } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
+import type { PlacementGroup } from '../../../../src/store/replicated/placement/placement.js';
+import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
+import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+import { MemoryNotes } from '../../../support/memory-notes.js';
+
+const { hash: key } = digestBlob(Buffer.from('key'));
+const blob = digestBlob(Buffer.from('blob')).hash;
+const note = (letter: string) => ({ key, bytes: Buffer.from(letter) });
+const isLater = (one: Uint8Array, other: Uint8Array) => Buffer.compare(one, other) > 0;
+
+let cluster: MemoryCluster;
+afterEach(() => cluster.close());
+
+interface Node {
+  readonly notes: MemoryNotes;
+  readonly own: OwnNodeNotes;
+  readonly replicated: ReplicatedNotes;
+  readonly groups: GroupNotes;
+}
+
+async function open(names: string, group: Partial<PlacementGroup> = {}): Promise<Record<string, Node>> {
+  const replicas = [...names];
+  const placement = { bits: 0, groups: [{ replicas, joining: [], leaving: [], ...group }] };
+  cluster = await MemoryCluster.open({ names: replicas, placement });
+  const nodes: Record<string, Node> = {};
+  for (const self of names) {
+    const map = cluster.mapAt(self);
+    const notes = new MemoryNotes();
+    const findReferences = async () => [{ blob, namespace: self, key: 'k' }];
+    const own = new OwnNodeNotes({ notes, map, clock: systemClock, isLater, findReferences });
+    const of = (nodeId: string): NodeNotes => {
+      if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not answer`);
+      return nodes[nodeId]!.own;
+    };
+    const stores = new NodeStores({ of, clock: systemClock });
+    const written = notes.written.bind(notes);
+    const { behind } = cluster;
+    const replicated = new ReplicatedNotes({ map, nodes: stores, behind, clock: systemClock, isLater, written });
+    nodes[self] = { notes, own, replicated, groups: new GroupNotes({ map, own, nodes: stores, replicated }) };
+  }
+  return nodes;
+}
+
+const readAt = async ({ replicated }: Node) => String((await replicated.read([key]))[0]);
+const heldBy = async ({ notes }: Node) => String((await notes.read([key]))[0]);
+
+it('the later note wins on every node, in whichever order they come', async () => {
+  const { a, b, c } = await open('abc');
+  await a!.replicated.write([note('M')]);
+  await b!.replicated.write([note('Z')]);
+  await c!.replicated.write([note('A')]);
+  expect(await Promise.all([a!, b!, c!].map(heldBy))).toEqual(['Z', 'Z', 'Z']);
+});
+
+it('a node that has missed a note is not believed until it has fetched it', async () => {
+  const { a, b, c } = await open('abc');
+  await a!.replicated.write([note('A')]);
+  cluster.silent.add('c');
+  await a!.replicated.write([note('B')]);
+  expect(await cluster.readBehind()).toEqual(['c/0']);
+  cluster.silent.clear();
+  cluster.silent.add('b');
+  expect([await heldBy(c!), await readAt(c!)]).toEqual(['A', 'B']);
+  cluster.silent.clear();
+  await c!.groups.fill(0, ['a', 'b'], undefined);
+  expect(await heldBy(c!)).toBe('B');
+  expect(await heldBy(b!)).toBe('B');
+});
+
+it('a node that was left alone is asked again when too few others are there', async () => {
+  const { a, c } = await open('abc');
+  cluster.silent.add('c');
+  await a!.replicated.write([note('A')]);
+  cluster.silent.clear();
+  cluster.silent.add('b');
+  await a!.replicated.write([note('B')]);
+  expect(await heldBy(c!)).toBe('B');
+});
+
+it('all notes of a cluster are listed, and handed to a node that joins', async () => {
+  const { a, d } = await open('abcd');
+  cluster.placement = roundPlacement([...'abcd'], 2);
+  const keys = Array.from({ length: 20 }, (_, i) => digestBlob(Buffer.from(`${i}`)).hash).sort(Buffer.compare);
+  await a!.replicated.write(keys.map((each) => ({ key: each, bytes: Buffer.from('A') })));
+  const listed: string[] = [];
+  for (let after: typeof key | undefined; ; ) {
+    const page = await d!.groups.list(after);
+    if (page.length === 0) break;
+    listed.push(...page.map((each) => hashKey(each.key)));
+    after = page.at(-1)!.key;
+  }
+  expect(listed).toEqual(keys.map(hashKey));
+  const { groups, bits } = cluster.placement;
+  cluster.placement = { bits, groups: groups.map((group) => ({ ...group, joining: ['d'] })) };
+  for (const [index, { replicas }] of groups.entries()) await d!.groups.fill(index, replicas, undefined);
+  expect(d!.notes.count).toBe(keys.length);
+});
+
+it('nothing is answered that only few nodes have, and nobody guesses', async () => {
+  const { a, b } = await open('abcd', { replicas: ['b', 'c', 'd'] });
+  for (const name of ['c', 'd']) cluster.silent.add(name);
+  await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'replication_failed' });
+  cluster.silent.add('b');
+  await expect(a!.replicated.read([key])).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(a!.replicated.findReferences([blob])).rejects.toMatchObject({ code: 'unavailable' });
+  cluster.silent.clear();
+  expect((await b!.replicated.findReferences([blob])).map(({ namespace }) => namespace)).toEqual(['b', 'c', 'd']);
+});
+
+it('a write is not answered by a node that was cut off meanwhile', async () => {
+  const { a, b } = await open('abc');
+  const merge = b!.own.mergeNotes.bind(b!.own);
+  b!.own.mergeNotes = async (notes) => {
+    cluster.cutOff.add('a');
+    await merge(notes);
+  };
+  await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+it('a note goes on to a node that has become a replica without it', async () => {
+  const { a, b } = await open('ab', { replicas: ['a'], joining: ['b'] });
+  cluster.silent.add('b');
+  const { behind } = cluster;
+  const noteMissed = behind.note.bind(behind);
+  behind.note = async (missed) => {
+    cluster.placement = roundPlacement(['b', 'a'], 2, 0);
+    cluster.silent.clear();
+    await noteMissed(missed);
+  };
+  await a!.replicated.write([note('A')]);
+  expect(await heldBy(b!)).toBe('A');
+});
+
+it('references are found without a node that hangs, unless it has some from before it joined', async () => {
+  const { a, c } = await open('abc');
+  const find = async () => (await a!.replicated.findReferences([blob])).map(({ namespace }) => namespace);
+  c!.own.findReferences = () => new Promise(() => {});
+  expect(await find()).toEqual(['a', 'b']);
+  cluster.silent.add('c');
+  cluster.withOldBlobs.add('c');
+  await expect(find()).rejects.toMatchObject({ code: 'unavailable' });
+});
+
+it('a node that leaves has given the others what it alone had', async () => {
+  const { a, b, c, d } = await open('abcd', { replicas: ['b', 'c', 'd'], leaving: ['a'] });
+  await a!.notes.write([note('A')]);
+  expect(await readAt(b!)).toBe('undefined');
+  await a!.groups.leave(0, undefined);
+  expect(await Promise.all([a!, b!, c!, d!].map(heldBy))).toEqual(['undefined', 'A', 'A', 'A']);
+});
+
+it('drops a note, unless somebody writes it while it is found out whether it is stale', async () => {
+  const { a } = await open('abc');
+  await a!.replicated.write([note('A')]);
+  const found = await a!.notes.list(undefined, 10);
+  const writeAgain = async () => {
+    await a!.replicated.keep([note('A')]);
+    return new Set<string>();
+  };
+  await a!.own.drop(found, writeAgain);
+  await a!.own.drop(found, async () => new Set([hashKey(key)]));
+  expect(await heldBy(a!)).toBe('A');
+  await a!.own.drop(found, async () => new Set());
+  expect(await heldBy(a!)).toBe('undefined');
+});

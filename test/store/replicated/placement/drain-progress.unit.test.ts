@@ -1,0 +1,22 @@
+import { expect, it } from 'vitest';
+import { drainProgress } from '../../../../src/store/replicated/placement/drain-progress.js';
+import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
+
+type Uses = Record<string, DataNode['use']>;
+const three: Uses = { a: 'draining', b: 'open', c: 'open' };
+
+it.each<{ name: string; uses: Uses; replicas: string; leaving?: string; isOnline?: boolean; want: RegExp | undefined }>(
+  [
+    { name: 'does not wait with a spare node', uses: { ...three, d: 'open' }, replicas: 'abc', want: undefined },
+    { name: 'waits for a node to be added', uses: three, replicas: 'abc', want: /cairn cluster replicas 2/ },
+    { name: 'waits for a spare that is away', uses: { ...three, d: 'kept' }, replicas: 'abc', want: /maintenance: d$/ },
+    { name: 'waits for the node itself', uses: three, replicas: 'bc', leaving: 'a', isOnline: false, want: /start it/ },
+  ],
+)('$name', ({ uses, replicas, leaving = '', isOnline = true, want }) => {
+  const nodes = Object.entries(uses).map(([nodeId, use]) => ({ nodeId, use, zone: '', weight: 1 }));
+  const placement = { bits: 0, groups: [{ replicas: [...replicas], joining: [], leaving: [...leaving] }] };
+  expect(drainProgress({ nodeId: 'a', isOnline }, { placement, nodes, replicas: 3 })).toEqual({
+    partitionsLeft: 1,
+    waitsBecause: want && expect.stringMatching(want),
+  });
+});

@@ -1,0 +1,45 @@
+// A node that comes back with a new disk gets its blobs again, and nobody takes them for deleted.
+
+import { expect, it } from 'vitest';
+import type { WriteResult } from '../../../../src/base/blob-store.js';
+import type { Digest } from '../../../../src/base/digest.js';
+import { errorCode } from '../../../../src/base/errors.js';
+import { seededRandom } from '../../../support/random.js';
+import { SimulatedCluster } from '../../../support/simulated-cluster.js';
+
+it.each([
+  { name: 'when the others have everything', isOneBehind: false },
+  { name: 'when one other alone has something', isOneBehind: true },
+])('gives a node with an empty disk what it had, $name', async ({ isOneBehind }) => {
+  const random = seededRandom(3);
+  const cluster = new SimulatedCluster(random);
+  try {
+    await cluster.open(3);
+    await cluster.settled();
+    const [first, second, third] = [...cluster.machines.values()];
+    third!.isSilent = isOneBehind;
+    const digests: Digest[] = [];
+    /** Fails while the metadata have no leader, which happens now and then. */
+    const write = (bytes: Uint8Array): Promise<WriteResult> =>
+      first!.node!.replicated.write(bytes).catch((error: unknown) => {
+        if (errorCode(error) !== 'unavailable') throw error;
+        return write(bytes);
+      });
+    const store = async (count: number) => {
+      for (let i = 0; i < count; i++) digests.push((await write(random.bytes(100))).digest);
+    };
+    await store(20);
+    await cluster.loseDisk(second!.name);
+    third!.isSilent = false;
+    await store(10);
+    await cluster.settled();
+    for (const { store } of cluster.machines.values()) {
+      const stats = await store.stat(digests.map(({ hash }) => hash));
+      expect(stats.filter((stat) => stat === undefined)).toEqual([]);
+    }
+    expect(await cluster.countBehind()).toBe(0);
+    expect(cluster.errors).toEqual([]);
+  } finally {
+    await cluster.close();
+  }
+});

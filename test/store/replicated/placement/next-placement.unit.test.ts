@@ -1,0 +1,325 @@
+// Placement by steps, in a cluster whose nodes come, go, miss writes and come back. What must hold at every moment is the rule of
+// `placement.ts`: each blob whose write was answered is with a majority of its group's replicas.
+
+import { describe, expect, it } from 'vitest';
+import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
+import { majority, type Placement } from '../../../../src/store/replicated/placement/placement.js';
+import { firstPlacement, withFilled, withLeft } from '../../../../src/store/replicated/placement/placement-events.js';
+import { type DataNode, possibleCopies } from '../../../../src/store/replicated/placement/placement-target.js';
+import { itRandom } from '../../../support/it-random.js';
+import { type SeededRandom, seededRandom } from '../../../support/random.js';
+
+/** A cluster in which blobs are numbers, and only their being there counts. */
+class ModelCluster {
+  nodes: DataNode[];
+  copies: number;
+  placement: Placement;
+  readonly behind = new Set<string>();
+  /** By the first 16 bits of their hashes. */
+  readonly #answered = new Map<number, number[]>();
+  readonly #blobs = new Map<string, Set<number>>();
+  #written = 0;
+
+  constructor(nodes: readonly DataNode[], copies: number, holders: readonly string[] = []) {
+    this.nodes = [...nodes];
+    this.copies = copies;
+    this.placement = firstPlacement(this.aims, holders);
+  }
+
+  get aims() {
+    const isBehind = (nodeId: string, group: number) => this.behind.has(`${nodeId}/${group}`);
+    return { nodes: this.nodes, copies: this.copies, fillsPerNodeMax: 3, isBehind };
+  }
+
+  #answeredIn(group: number): number[] {
+    const width = 2 ** (16 - this.placement.bits);
+    return [...this.#answered].flatMap(([bits, blobs]) => (Math.floor(bits / width) === group ? blobs : []));
+  }
+
+  blobsOf(nodeId: string): Set<number> {
+    const blobs = this.#blobs.get(nodeId) ?? new Set();
+    this.#blobs.set(nodeId, blobs);
+    return blobs;
+  }
+
+  isUp(nodeId: string): boolean {
+    const use = this.nodes.find((node) => node.nodeId === nodeId)?.use;
+    return use === 'open' || use === 'draining';
+  }
+
+  change(nodeId: string, change: Partial<DataNode>): void {
+    this.nodes = this.nodes.map((node) => (node.nodeId === nodeId ? { ...node, ...change } : node));
+  }
+
+  step(): boolean {
+    const before = this.placement;
+    this.placement = nextPlacement(before, this.aims);
+    return this.placement !== before;
+  }
+
+  /** Some nodes miss the write by chance, as well as those that are not there. */
+  write(random: SeededRandom, bits: number): void {
+    const blob = this.#written++;
+    const group = bits >> (16 - this.placement.bits);
+    const { replicas, joining } = this.placement.groups[group]!;
+    const reached = [...replicas, ...joining].filter((nodeId) => this.isUp(nodeId) && !random.chance(0.1));
+    for (const nodeId of reached) this.blobsOf(nodeId).add(blob);
+    if (replicas.filter((nodeId) => reached.includes(nodeId)).length < majority({ replicas })) return;
+    for (const nodeId of [...replicas, ...joining]) {
+      if (!reached.includes(nodeId)) this.behind.add(`${nodeId}/${group}`);
+    }
+    this.#answered.set(bits, [...(this.#answered.get(bits) ?? []), blob]);
+  }
+
+  /** Brings a node's copy of a group up to date. Answers false where the others that are there may lack something. */
+  fill(nodeId: string, group: number): boolean {
+    const { replicas } = this.placement.groups[group]!;
+    const there = replicas.filter((other) => this.isUp(other));
+    const isWhole =
+      there.length >= majority({ replicas }) || there.some((other) => !this.behind.has(`${other}/${group}`));
+    if (!this.isUp(nodeId) || !isWhole) return false;
+    for (const blob of this.#answeredIn(group)) {
+      if (there.some((other) => this.blobsOf(other).has(blob))) this.blobsOf(nodeId).add(blob);
+    }
+    this.behind.delete(`${nodeId}/${group}`);
+    return true;
+  }
+
+  /** Nodes report what they have done; each does its work with the given probability. */
+  work(random: SeededRandom, probability: number): boolean {
+    let isDone = false;
+    for (const [group, { replicas, joining, leaving }] of this.placement.groups.entries()) {
+      for (const nodeId of replicas) {
+        if (!this.behind.has(`${nodeId}/${group}`) || !random.chance(probability)) continue;
+        isDone = this.fill(nodeId, group) || isDone;
+      }
+      for (const nodeId of joining) {
+        if (!random.chance(probability) || !this.fill(nodeId, group)) continue;
+        this.placement = withFilled(this.placement, group, nodeId);
+        isDone = true;
+      }
+      for (const nodeId of leaving) {
+        if (!random.chance(probability) || !this.isUp(nodeId)) continue;
+        for (const blob of this.#answeredIn(group)) this.blobsOf(nodeId).delete(blob);
+        this.behind.delete(`${nodeId}/${group}`);
+        this.placement = withLeft(this.placement, group, nodeId);
+        isDone = true;
+      }
+    }
+    return isDone;
+  }
+
+  /** Steps and works until nothing is left to do. */
+  settle(random: SeededRandom): number {
+    for (let rounds = 0; rounds < 2000; rounds++) {
+      const isChanged = this.step();
+      if (!this.work(random, 1) && !isChanged) return rounds;
+    }
+    throw new Error('the placement does not come to rest');
+  }
+
+  /** Answered blobs that fewer than a majority of their replicas have. */
+  lost(): number[] {
+    return this.placement.groups.flatMap(({ replicas }, group) =>
+      this.#answeredIn(group).filter(
+        (blob) => replicas.filter((nodeId) => this.blobsOf(nodeId).has(blob)).length < majority({ replicas }),
+      ),
+    );
+  }
+
+  /** Groups that a fuller node could give to an emptier one, which makes them more even. */
+  unevenGroups(): number[] {
+    const loads = this.loads();
+    const canTake = ({ nodeId, weight }: DataNode, from: string) => {
+      const { weight: fromWeight } = this.nodes.find((other) => other.nodeId === from)!;
+      return (loads.get(from)! - 0.5) / fromWeight > (loads.get(nodeId)! + 0.5) / weight;
+    };
+    return [...this.placement.groups.keys()].filter((group) => {
+      const { replicas } = this.placement.groups[group]!;
+      const others = this.nodes.filter(({ nodeId }) => !replicas.includes(nodeId));
+      return replicas.some((from) => others.some((other) => canTake(other, from)));
+    });
+  }
+
+  /** For each node, how many groups it has. */
+  loads(): Map<string, number> {
+    const loads = new Map(this.nodes.map(({ nodeId }) => [nodeId, 0]));
+    for (const nodeId of this.placement.groups.flatMap(({ replicas }) => replicas)) {
+      loads.set(nodeId, loads.get(nodeId)! + 1);
+    }
+    return loads;
+  }
+}
+
+const node = (nodeId: string, change: Partial<DataNode> = {}): DataNode => {
+  return { nodeId, zone: '', weight: 1, use: 'open', ...change };
+};
+const nodes = (count: number, change: Partial<DataNode> = {}) =>
+  Array.from({ length: count }, (_, i) => node(`${change.zone ?? 'n'}-${i}`, change));
+const racks = (...counts: number[]) => counts.flatMap((count, i) => nodes(count, { zone: `rack${i}` }));
+
+/** Lets a cluster come to rest, changes it, lets it come to rest again, and answers how many copies were made by that. */
+function copiesMade(cluster: ModelCluster, change: () => void): number {
+  cluster.settle(seededRandom(1));
+  const before = cluster.placement.groups;
+  change();
+  cluster.settle(seededRandom(1));
+  const added = cluster.placement.groups.map(
+    ({ replicas }, i) => replicas.filter((nodeId) => !before[i]!.replicas.includes(nodeId)).length,
+  );
+  return added.reduce((sum, count) => sum + count, 0);
+}
+
+describe('at rest', () => {
+  it.each([
+    { name: 'equal nodes', given: nodes(10), share: () => 1 / 10 },
+    {
+      name: 'nodes of different capacity',
+      given: [...nodes(6), ...nodes(3, { zone: '', weight: 4 }).map((each, i) => ({ ...each, nodeId: `big${i}` }))],
+      share: ({ weight }: DataNode) => weight / 18,
+    },
+    { name: 'racks', given: racks(4, 4, 4), share: () => 1 / 12 },
+    {
+      name: 'a node too large for its share',
+      given: [...nodes(4), node('huge', { weight: 100 })],
+      share: ({ weight }: DataNode) => (weight === 100 ? 1 / 3 : 1 / 6),
+    },
+  ])('each node has its share: $name', ({ given, share }) => {
+    const cluster = new ModelCluster(given, 3);
+    cluster.settle(seededRandom(1));
+    const loads = cluster.loads();
+    const copies = 3 * cluster.placement.groups.length;
+    const strays = given.filter((each) => Math.abs(loads.get(each.nodeId)! - copies * share(each)) > 1);
+    expect(strays.map(({ nodeId }) => [nodeId, loads.get(nodeId)])).toEqual([]);
+  });
+
+  it('no two copies are in one rack while there are others', () => {
+    const given = racks(5, 3, 2, 2);
+    const cluster = new ModelCluster(given, 3);
+    cluster.settle(seededRandom(1));
+    const rackOf = new Map(given.map(({ nodeId, zone }) => [nodeId, zone]));
+    const together = cluster.placement.groups.filter(
+      ({ replicas }) => new Set(replicas.map((nodeId) => rackOf.get(nodeId))).size < 3,
+    );
+    expect(together).toEqual([]);
+  });
+});
+
+describe('moves no more than needed', () => {
+  it('a new node gets its share, and nothing else moves', () => {
+    const cluster = new ModelCluster(nodes(8), 3);
+    const moved = copiesMade(cluster, () => cluster.nodes.push(node('new')));
+    const share = Math.floor((3 * cluster.placement.groups.length) / 9);
+    expect([moved, cluster.loads().get('new')]).toEqual([share, share]);
+  });
+
+  it('copies of a lost node are made again, and nothing else moves', () => {
+    const cluster = new ModelCluster(nodes(8), 3);
+    const moved = copiesMade(cluster, () => cluster.change('n-0', { use: 'lost' }));
+    expect(moved).toBe((3 * cluster.placement.groups.length) / 8);
+  });
+
+  it('nothing moves while a node is away for a moment', () => {
+    const cluster = new ModelCluster(nodes(5), 3);
+    expect(copiesMade(cluster, () => cluster.change('n-0', { use: 'kept' }))).toBe(0);
+  });
+
+  it('the first node of a new rack does not get a copy of everything', () => {
+    const cluster = new ModelCluster(racks(5, 5), 3);
+    const moved = copiesMade(cluster, () => cluster.nodes.push(node('new', { zone: 'rack2' })));
+    // Twice its share.
+    expect(cluster.loads().get('new')).toBe(70);
+    expect(moved).toBeLessThan(90);
+  });
+});
+
+describe('a step', () => {
+  it('makes copies before it evens out, and first where there are fewest', () => {
+    const cluster = new ModelCluster(nodes(6), 3);
+    cluster.settle(seededRandom(1));
+    const lostOf = (replicas: readonly string[]) => replicas.filter((each) => ['n-0', 'n-1'].includes(each)).length;
+    const mostLost = cluster.placement.groups.filter(({ replicas }) => lostOf(replicas) === 2).length;
+    cluster.change('n-0', { use: 'lost' });
+    cluster.change('n-1', { use: 'lost' });
+    cluster.nodes.push(node('new'));
+    cluster.step();
+    const begun = cluster.placement.groups.filter(({ joining }) => joining.length > 0);
+    expect(begun.length).toBe(15);
+    expect(begun.filter(({ replicas }) => lostOf(replicas) === 2).length).toBe(Math.min(15, mostLost));
+  });
+
+  it('keeps a lost node and a draining one where there is no other', () => {
+    const cluster = new ModelCluster(nodes(3), 3);
+    cluster.settle(seededRandom(1));
+    cluster.change('n-0', { use: 'lost' });
+    expect(cluster.step()).toBe(true);
+    expect(cluster.placement.groups.every(({ replicas }) => replicas.at(-1) === 'n-0')).toBe(true);
+    cluster.change('n-0', { use: 'draining' });
+    cluster.settle(seededRandom(1));
+    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
+  });
+
+  it('cuts groups when there are too few of them, once nothing is under way', () => {
+    const cluster = new ModelCluster(nodes(3), 3);
+    cluster.nodes.push(...nodes(30, { zone: 'more' }));
+    cluster.settle(seededRandom(1));
+    expect(cluster.placement.bits).toBe(9);
+    expect(cluster.placement.groups.length).toBe(512);
+  });
+
+  it('brings together what nodes had before there was a placement', () => {
+    const cluster = new ModelCluster(nodes(3), 3, ['n-0', 'n-1']);
+    for (const { replicas, leaving } of cluster.placement.groups) {
+      expect([...replicas, ...leaving].sort()).toEqual(['n-0', 'n-1']);
+    }
+    cluster.settle(seededRandom(1));
+    expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
+  });
+});
+
+describe('at every moment', () => {
+  itRandom(
+    'answered blobs are with a majority; in the end each has all its copies, and nodes are even',
+    6,
+    (random) => {
+      const zones = random.pick([1, 2, 3, 5]);
+      const fresh = (i: number) =>
+        node(`n${i}`, { zone: zones === 1 ? '' : `z${random.below(zones)}`, weight: random.between(1, 4) });
+      const count = random.between(1, 7);
+      const cluster = new ModelCluster(
+        Array.from({ length: count }, (_, i) => fresh(i)),
+        random.between(1, 5),
+      );
+      const written = Array.from({ length: 6 }, () => random.below(2 ** 16));
+      const isNeeded = (nodeId: string) =>
+        cluster.placement.groups.some(({ replicas }, group) => {
+          const others = replicas.filter((other) => other !== nodeId && cluster.isUp(other));
+          return replicas.includes(nodeId) && !others.some((other) => !cluster.behind.has(`${other}/${group}`));
+        });
+      for (let turn = 0; turn < 60; turn++) {
+        const { nodeId, use } = random.pick(cluster.nodes);
+        const event = random.below(24);
+        if (event === 0) cluster.nodes.push(fresh(count + turn));
+        else if (event === 1) cluster.change(nodeId, { use: use === 'draining' ? 'open' : 'draining' });
+        else if (event === 2) cluster.copies = random.between(1, 5);
+        else if (event === 3) cluster.change(nodeId, { weight: random.between(1, 4) });
+        else if (event === 4 && cluster.nodes.length > 1 && !isNeeded(nodeId)) {
+          cluster.nodes = cluster.nodes.filter((each) => each.nodeId !== nodeId);
+        } else if (event < 10)
+          cluster.change(nodeId, { use: use === 'open' ? 'kept' : use === 'kept' ? 'lost' : 'open' });
+        for (let i = 0; i < 4; i++) cluster.write(random, random.pick(written));
+        cluster.work(random, 0.5);
+        expect(cluster.lost()).toEqual([]);
+        cluster.step();
+        expect(cluster.lost()).toEqual([]);
+      }
+      cluster.nodes = cluster.nodes.map((each) => ({ ...each, use: 'open' }));
+      cluster.settle(random);
+      expect(cluster.lost()).toEqual([]);
+      for (const { replicas, joining, leaving } of cluster.placement.groups) {
+        expect([new Set(replicas).size, joining, leaving]).toEqual([possibleCopies(cluster.aims), [], []]);
+      }
+      if (zones === 1) expect(cluster.unevenGroups()).toEqual([]);
+    },
+  );
+});

@@ -1,0 +1,143 @@
+// How the placement changes in the metadata. The simulated cluster has keepers, too, and nodes that come and go.
+
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
+import { limits } from '../../../../src/base/limits.js';
+import { absent, textKey } from '../../../../src/meta/keys.js';
+import type { MoveOutcome, MoveReport } from '../../../../src/store/replicated/placement/move-reports.js';
+import {
+  decodePlacement,
+  encodePlacement,
+  type Placement,
+  type PlacementGroup,
+  placementKey,
+} from '../../../../src/store/replicated/placement/placement.js';
+import { PlacementKeeper } from '../../../../src/store/replicated/placement/placement-controller.js';
+import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
+import { canHide } from '../../../../src/store/replicated/quorum/replica-set.js';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+
+interface Change {
+  readonly placement: Placement;
+  readonly reports: readonly MoveReport[];
+  readonly nodes: readonly DataNode[];
+  readonly copies?: number;
+  /** They have missed something just now, and the keeper has not heard of it. */
+  readonly behind?: readonly string[];
+}
+
+/** What becomes of the groups, and which nodes are behind then. */
+async function afterChange({ placement, reports, nodes, copies = 3, behind: missing = [] }: Change) {
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
+  const { kv, behind } = cluster;
+  const key = textKey(placementKey);
+  const left = reports.filter(({ outcome }) => outcome === 'left');
+  await behind.note(() => [...left, ...missing.map((nodeId) => ({ nodeId, group: 0 }))]);
+  await kv.txn({ success: [{ kind: 'put', key, value: encodePlacement(placement) }] });
+  const row = await kv.get(key);
+  const keeper = new PlacementKeeper({
+    kv,
+    clock: systemClock,
+    state: () => ({
+      ...{ row, placement, holders: [], reports },
+      aims: { nodes, copies, bits: placement.bits, fillsPerNodeMax: placement.groups.length, isBehind: () => false },
+    }),
+    compare: () => absent(textKey('cluster/steward')),
+    beginsPlacing: async () => {},
+    onFailed: () => {},
+  });
+  keeper.look();
+  await keeper.close();
+  const { groups } = decodePlacement((await kv.get(key))!.value);
+  const nodesBehind = await cluster.readBehind();
+  await cluster.close();
+  return { groups, nodesBehind };
+}
+
+/** The same for a single group when b, which is to go, has reported this. */
+function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
+  const node = { zone: '', weight: 1 };
+  return afterChange({
+    placement: { bits: 0, groups: [group] },
+    reports: [{ nodeId: 'b', group: 0, outcome }],
+    copies: 1,
+    nodes: [
+      { ...node, nodeId: 'a', use: 'open' },
+      { ...node, nodeId: 'b', use: 'draining' },
+    ],
+  });
+}
+
+it('lets a node go that has left its last group', async () => {
+  const group = { replicas: ['a'], joining: [], leaving: ['b'] };
+  expect(await afterReport(group, 'left')).toEqual({ groups: [{ ...group, leaving: [] }], nodesBehind: [] });
+});
+
+it('takes a node that has blobs of a group of others for one that has missed deletions', async () => {
+  const group = { replicas: ['a'], joining: [], leaving: [] };
+  expect(await afterReport(group, 'stray')).toEqual({
+    groups: [{ ...group, leaving: ['b'] }],
+    nodesBehind: ['b/0'],
+  });
+});
+
+it('expects nothing more from a lost node when others have taken its place', async () => {
+  const { groups, nodesBehind } = await afterChange({
+    placement: { bits: 0, groups: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
+    reports: [{ nodeId: 'a', group: 0, outcome: 'filled' }],
+    nodes: ['a', 'b', 'c', 'd'].map((nodeId) => ({
+      nodeId,
+      zone: '',
+      weight: 1,
+      use: nodeId === 'd' ? 'lost' : 'open',
+    })),
+  });
+  expect(groups).toEqual([{ replicas: ['a', 'b', 'c'], joining: [], leaving: ['d'] }]);
+  expect(nodesBehind).toEqual(['d/0']);
+});
+
+it.each([
+  { behind: [], replicas: ['a', 'b'] },
+  { behind: ['b'], replicas: ['a', 'b', 'c'] },
+])('takes a copy away only while the others miss nothing: $behind', async ({ behind, replicas }) => {
+  const { groups } = await afterChange({
+    ...{ placement: { bits: 0, groups: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] }, reports: [] },
+    nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
+    ...{ copies: 2, behind },
+  });
+  expect(groups[0]!.replicas).toEqual(replicas);
+});
+
+it('forgets no report when more nodes are to join than fit into one change', async () => {
+  const bits = Math.ceil(Math.log2(limits.joinsAtOnceCountMax + 2));
+  const groupsCount = 2 ** bits;
+  const alone = { replicas: ['a'], joining: [], leaving: [] };
+  const groups: PlacementGroup[] = Array(groupsCount).fill(alone);
+  const placement = { bits, groups: groups.with(-1, { ...alone, joining: ['c'] }) };
+  const { groups: changed } = await afterChange({
+    placement,
+    reports: [{ nodeId: 'c', group: groupsCount - 1, outcome: 'filled' }],
+    nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
+  });
+  expect(changed.at(-1)!.replicas).toContain('c');
+});
+
+it('lets readers call a blob absent after two former replicas are lost during their hand-off', async () => {
+  const nodes = [...'abcde'].map(
+    (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: 'de'.includes(nodeId) ? 'draining' : 'open' }),
+  );
+  const placement = { bits: 0, groups: [{ replicas: [...'abcde'], joining: [], leaving: [] }] };
+  const { groups, nodesBehind } = await afterChange({ placement, reports: [], nodes });
+  expect(groups[0]!.leaving).toEqual(['d', 'e']);
+  const isBehind = (nodeId: string) => nodesBehind.includes(`${nodeId}/0`);
+  expect(canHide({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
+});
+
+it('keeps the replicas of draining nodes that no other node can take', async () => {
+  const nodes = [...'abc'].map(
+    (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: nodeId === 'a' ? 'open' : 'draining' }),
+  );
+  const placement = { bits: 0, groups: [{ replicas: [...'abc'], joining: [], leaving: [] }] };
+  expect((await afterChange({ placement, reports: [], nodes })).groups).toEqual(placement.groups);
+  expect((await afterChange({ placement, reports: [], nodes, copies: 2 })).groups[0]!.leaving).toEqual(['c']);
+});

@@ -1,0 +1,17 @@
+// The node with the lowest draw gets a group. So draws must be as different as dice, also for names and groups that are alike.
+
+import { expect, it } from 'vitest';
+import { draw, nameSeed } from '../../../../src/store/replicated/placement/rendezvous.js';
+
+it('chooses nodes as often as their weights say', () => {
+  const nodes = Array.from({ length: 10 }, (_, i) => ({ seed: nameSeed(`node-${i}`), weight: i < 5 ? 1 : 3 }));
+  const chosen = new Array<number>(nodes.length).fill(0);
+  const groups = 20_000;
+  for (let group = 0; group < groups; group++) {
+    const draws = nodes.map(({ seed, weight }) => draw(seed, group, weight));
+    chosen[draws.indexOf(Math.min(...draws))]!++;
+  }
+  const shares = chosen.map((count, i) => (20 * count) / (groups * nodes[i]!.weight));
+  // Five standard deviations of the lighter nodes.
+  expect(shares.filter((share) => Math.abs(share - 1) > 0.16)).toEqual([]);
+});

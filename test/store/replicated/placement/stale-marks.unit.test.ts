@@ -1,0 +1,36 @@
+// Who is behind is durable before a write is answered, or the write fails.
+
+import { expect, it } from 'vitest';
+import { systemClock } from '../../../../src/base/clock.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { FollowedRows } from '../../../../src/meta/followed-rows.js';
+import { textKey } from '../../../../src/meta/keys.js';
+import { encodePlacement, placementKey } from '../../../../src/store/replicated/placement/placement.js';
+import { BehindRows, countBehind } from '../../../../src/store/replicated/placement/stale-marks.js';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+
+it('fails for all whose rows were to be written together', async () => {
+  const behind = new BehindRows({
+    kv: {
+      async txn() {
+        throw new CairnError('unavailable', 'there is no leader');
+      },
+    },
+    map: { placementRevision: 0, onChange: () => () => {} },
+    clock: systemClock,
+  });
+  const notes = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
+  const outcomes = await Promise.allSettled(notes);
+  expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
+});
+
+it('counts copies that are lacking, but none for a node that leaves, as a lost one does', async () => {
+  const placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: ['c'], leaving: ['d'] }] };
+  const { kv, behind } = await MemoryCluster.open({ names: [], placement });
+  await behind.note(() => ['a', 'c', 'd'].map((nodeId) => ({ nodeId, group: 0 })));
+  await kv.txn({ success: [{ kind: 'put', key: textKey(placementKey), value: encodePlacement(placement) }] });
+  const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: 'cluster/', onFailed: () => {} });
+  expect(countBehind(rows)).toBe(2);
+  await rows.close();
+  await kv.close();
+});

@@ -1,0 +1,19 @@
+// A refused write says why the replicas cannot take it, and what helps.
+
+import { expect, it } from 'vitest';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+
+it.each([
+  { replicas: 'abc', state: 'inMaintenance', want: /b is in maintenance, c is in maintenance.*maintenance b off/ },
+  { replicas: 'abc', state: 'down', want: /b is offline, c is offline.*cluster replace b/ },
+  { replicas: 'axy', state: 'down', want: /x is gone, y is gone.*cluster accept-loss/ },
+] as const)('names the cause: $want', async ({ replicas, state, want }) => {
+  const placement = { bits: 0, groups: [{ replicas: [...replicas], joining: [], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names: [...'abc'], placement });
+  for (const name of replicas.slice(1)) cluster[state].add(name);
+  await expect(cluster.storeAt('a').write(Buffer.from('refused'))).rejects.toMatchObject({
+    code: 'too_few_replicas',
+    message: expect.stringMatching(want),
+  });
+  await cluster.close();
+});

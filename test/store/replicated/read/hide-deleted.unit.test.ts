@@ -1,0 +1,41 @@
+// What readers see of the copies on a node that has yet to catch up.
+
+import { expect, it } from 'vitest';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const bytes = Buffer.from('on a stale node');
+const { hash } = digestBlob(bytes);
+
+it.each([
+  { name: 'hides a deleted blob', isDeleted: true, down: [], isStoredAgain: false, want: false },
+  { name: 'hides it while another replica is down', isDeleted: true, down: ['b'], isStoredAgain: false, want: false },
+  { name: 'serves a blob that was stored again', isDeleted: true, down: ['b'], isStoredAgain: true, want: true },
+  {
+    name: 'serves the last copy of a blob that was not deleted',
+    isDeleted: false,
+    down: [],
+    isStoredAgain: false,
+    want: true,
+  },
+])('$name', async ({ isDeleted, down, isStoredAgain, want }) => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const without = async (name: string, change: () => Promise<unknown>) => {
+    for (const nodes of [cluster.down, cluster.silent]) nodes.add(name);
+    await change();
+    for (const nodes of [cluster.down, cluster.silent]) nodes.delete(name);
+  };
+  await cluster.stores.get('c')!.write(bytes);
+  await without('c', () => cluster.storeAt('a').delete([isDeleted ? hash : digestBlob(Buffer.from('other')).hash]));
+  if (isStoredAgain) await without('a', () => cluster.storeAt('b').write(bytes));
+  await cluster.readBehind();
+  for (const name of down) for (const nodes of [cluster.down, cluster.silent]) nodes.add(name);
+  for (const reader of ['a', 'c']) {
+    const store = cluster.storeAt(reader);
+    const [[stat], handle] = await Promise.all([store.stat([hash]), store.open(hash)]);
+    await handle?.close();
+    expect([stat !== undefined, handle !== undefined]).toEqual([want, want]);
+  }
+  await cluster.close();
+});

@@ -1,0 +1,332 @@
+// What a node's blobs are like after it has compared them with the others'. The simulated cluster has nodes that come and go.
+
+import { expect, it } from 'vitest';
+import { hashHex } from '../../../../src/base/digest.js';
+import { limits } from '../../../../src/base/limits.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { fillGroup } from '../../../../src/store/replicated/repair/backfill.js';
+import type { OwnStore } from '../../../../src/store/replicated/replica/local-replica.js';
+import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+
+const names = ['a', 'b', 'c'];
+
+/** Makes the copies of node a like those of the others. */
+async function fill(cluster: MemoryCluster, known?: Parameters<MemoryCluster['movePartsAt']>[1]): Promise<OwnStore> {
+  const parts = cluster.movePartsAt('a', known);
+  for await (const _ of fillGroup(parts, 0));
+  return parts.own;
+}
+
+it('keeps for its own sake what any other node does', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const [here, near, far] = names.map((name) => cluster.stores.get(name)!);
+  const [missed, lacking, part] = ['missed', 'lacking', 'part'].map((text) => Buffer.from(text));
+  await here!.write(missed!, { part: true });
+  await near!.write(missed!);
+  await near!.write(lacking!, { part: true });
+  await far!.write(lacking!);
+  for (const store of [near!, far!]) await store.write(part!, { part: true });
+  const own = await fill(cluster);
+  const hashes = [missed, lacking, part].map((bytes) => digestBlob(bytes!).hash);
+  const kept = await own.stat(hashes, { kept: true });
+  expect(kept.map((stat) => stat !== undefined)).toEqual([true, true, false]);
+  expect(await own.stat([hashes[2]!])).toEqual([{ size: part!.length }]);
+  await cluster.close();
+});
+
+it('does not bring back what one node has missed the deletion of, also when another is lost', async () => {
+  const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const { down, silent } = cluster;
+  const [deleted, stored] = ['deleted', 'stored'].map((text) => Buffer.from(text));
+  const hashes = [deleted, stored].map((bytes) => digestBlob(bytes!).hash);
+  const store = cluster.storeAt('b');
+  await store.write(deleted!, { copiesMin: 3 });
+  for (const nodes of [down, silent]) nodes.add('c');
+  await store.delete([hashes[0]!]);
+  await store.write(stored!);
+  for (const nodes of [down, silent]) nodes.delete('c');
+  expect(await cluster.readBehind()).toEqual(['c/0']);
+  down.add('d');
+  cluster.placement = { bits: 0, groups: [{ ...group, joining: ['a'] }] };
+  // Only d could say whether b has lost the blob, or others have deleted it.
+  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  const own = await fill(cluster, { isExpected: () => false });
+  expect((await own.stat(hashes)).map((stat) => stat !== undefined)).toEqual([false, true]);
+  await cluster.close();
+});
+
+it('does not take for deleted what a lost writer has left on most nodes, once somebody relies on it', async () => {
+  const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const bytes = Buffer.from('uploaded once more');
+  const { hash } = digestBlob(bytes);
+  await cluster.tombstones.record([hash], 'deleted');
+  // Nobody has noted that d has missed it.
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+  expect(await cluster.storeAt('c').stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
+  await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
+  await cluster.readBehind();
+  cluster.down.add('b with a lost disk');
+  cluster.placement = { bits: 0, groups: [{ ...group, replicas: ['b with a lost disk', 'c', 'd'], joining: ['a'] }] };
+  const own = await fill(cluster, { isExpected: () => false });
+  expect(await own.stat([hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});
+
+it.each([
+  { what: 'was on its way to most nodes', replicas: ['a', 'b', 'c'], joining: [], holder: 'a' },
+  { what: 'was on its way to a node that was behind', replicas: ['lost', 'b', 'c'], joining: ['a'], holder: 'b' },
+])('does not take for deleted what $what when it asked', async ({ replicas, joining, holder }) => {
+  const cluster = await MemoryCluster.open({
+    names,
+    placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
+  });
+  cluster.down.add('lost');
+  const bytes = Buffer.from('slow');
+  const { hash } = digestBlob(bytes);
+  const { behind, stores } = cluster;
+  await stores.get(holder)!.write(bytes);
+  await cluster.tombstones.record([hash], 'deleted');
+  await behind.note(() => [{ nodeId: holder, group: 0 }]);
+  await cluster.readBehind();
+  const parts = cluster.movePartsAt('a', {
+    isExpected: () => false,
+    writesSettled: async () => void (await stores.get('b')!.write(bytes)),
+  });
+  // The last node fetches the blob right after it was asked for it, and then has missed nothing.
+  const staleSince = async () => {
+    await stores.get('c')!.write(bytes);
+    return undefined;
+  };
+  const rows: typeof parts.behind = {
+    staleSince,
+    note: (missed) => behind.note(missed),
+    fillBegins: (...fill) => behind.fillBegins(...fill),
+    fillEnds: (...fill) => behind.fillEnds(...fill),
+  };
+  for await (const _ of fillGroup({ ...parts, behind: rows }, 0));
+  expect(await parts.own.stat([hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});
+
+it('does not take a group for empty whose only node is away', async () => {
+  const group = { replicas: ['b'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const bytes = Buffer.from('from before there were others');
+  await cluster.stores.get('b')!.write(bytes);
+  cluster.down.add('b');
+  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  cluster.down.delete('b');
+  const own = await fill(cluster);
+  expect(await own.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});
+
+it('does not bring back what was deleted while it was away from a group that it joins', async () => {
+  const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  const { down, silent } = cluster;
+  const bytes = Buffer.from('deleted');
+  const { hash } = digestBlob(bytes);
+  const store = cluster.storeAt('b');
+  await store.write(bytes);
+  await fill(cluster);
+  for (const nodes of [down, silent]) nodes.add('a');
+  await store.delete([hash]);
+  for (const nodes of [down, silent]) nodes.delete('a');
+  await fill(cluster);
+  for (const each of cluster.stores.values()) expect(await each.stat([hash])).toEqual([undefined]);
+  await cluster.close();
+});
+
+it('deletes what was deleted, though somebody uploads something else for hours', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const deleted = Buffer.from('deleted while it was away');
+  const { hash } = digestBlob(deleted);
+  await cluster.stores.get('a')!.write(deleted);
+  await cluster.tombstones.record([hash], 'deleted');
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  const asked: string[] = [];
+  const parts = cluster.movePartsAt('a', {
+    writesSettled: async (blobs) => void asked.push(...blobs.map(hashHex)),
+  });
+  const ending = new AbortController();
+  async function* upload() {
+    yield Buffer.from('the first of many bytes');
+    await new Promise(() => {});
+  }
+  const uploading = parts.own.write(upload(), { signal: ending.signal });
+  for await (const _ of fillGroup(parts, 0));
+  expect(await parts.own.stat([hash])).toEqual([undefined]);
+  expect(asked).toEqual([hashHex(hash)]);
+  ending.abort();
+  await expect(uploading).rejects.toMatchObject({ code: 'canceled' });
+  await cluster.close();
+});
+
+it('joins a group only when everybody knows that', async () => {
+  const group = { replicas: ['b'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const late = Buffer.from('stored by somebody who did not know');
+  const parts = cluster.movePartsAt('a', {
+    writesSettled: async () => void (await cluster.stores.get('b')!.write(late)),
+  });
+  for await (const _ of fillGroup(parts, 0));
+  expect(await parts.own.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
+  await cluster.close();
+});
+
+it('fetches small blobs together, and what a node lacks elsewhere', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const blobs = Array.from({ length: 50 }, (_, i) => Buffer.from(`small ${i}`));
+  const large = Buffer.alloc(limits.packedBlobBytesMax + 1);
+  for (const name of ['b', 'c']) for (const bytes of [...blobs, large]) await cluster.stores.get(name)!.write(bytes);
+  const parts = cluster.movePartsAt('a');
+  const asked: number[] = [];
+  const readMany: typeof parts.readMany = async (nodeId, digests) => {
+    asked.push(digests.length);
+    return (await parts.readMany(nodeId, digests)).with(7, undefined);
+  };
+  for await (const _ of fillGroup({ ...parts, readMany }, 0));
+  expect(asked).toEqual([50]);
+  const all = [...blobs, large];
+  const stats = await parts.own.stat(all.map((bytes) => digestBlob(bytes).hash));
+  expect(stats).toEqual(all.map(({ length }) => ({ size: length })));
+  await cluster.close();
+});
+
+it('gives the others what it has from before it joins them', async () => {
+  const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  const [bytes, shared] = [Buffer.from('old'), Buffer.from('old, and a part')];
+  for (const each of [bytes, shared]) await cluster.stores.get('a')!.write(each);
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(shared, { part: true });
+  await fill(cluster, { hasOldBlobs: () => true });
+  const hashes = [bytes, shared].map((each) => digestBlob(each).hash);
+  for (const each of cluster.stores.values()) {
+    expect(await each.stat(hashes, { kept: true })).toEqual([{ size: bytes.length }, { size: shared.length }]);
+  }
+  await cluster.close();
+});
+
+it('stops at once, however slowly it may copy', async () => {
+  const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(Buffer.from('lacking'));
+  const stopping = new AbortController();
+  const pace = () => {
+    stopping.abort();
+    return new Promise<void>(() => {});
+  };
+  const filling = fillGroup({ ...cluster.movePartsAt('a'), pace }, 0, stopping.signal).next();
+  await expect(filling).rejects.toMatchObject({ code: 'canceled' });
+  await cluster.close();
+});
+
+it('begins again when it has not asked a node that has become a replica meanwhile', async () => {
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: roundPlacement(names, 3, 0) });
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  const parts = cluster.movePartsAt('a');
+  const begin = async (during: () => void) => {
+    const notes = { ...parts.notes, fill: async () => during() };
+    const filling = fillGroup({ ...parts, notes }, 0);
+    for (;;) {
+      const { done, value } = await filling.next();
+      if (done) return value;
+    }
+  };
+  const moved = { replicas: ['d', 'a', 'b'], joining: [], leaving: ['c'] };
+  const move = () => {
+    cluster.placement = { bits: 0, groups: [moved] };
+  };
+  expect(await begin(move)).toBeUndefined();
+  expect(await cluster.readBehind()).toEqual(['a/0']);
+  expect(await begin(() => {})).toBeDefined();
+  expect(await cluster.readBehind()).toEqual([]);
+  await cluster.close();
+});
+
+it.each([
+  { name: 'is kept, and the others are told to fetch it', recordsDeletions: true, want: [true, ['b/0', 'c/0']] },
+  { name: 'is dropped while a node of release 0.2.0 may have deleted it', recordsDeletions: false, want: [false, []] },
+])('a blob without a tombstone that a majority lacks $name', async ({ recordsDeletions, want }) => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  cluster.recordsDeletions = recordsDeletions;
+  const { digest } = await cluster.stores.get('a')!.write(Buffer.from('the last copy'));
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  const [stat] = await (await fill(cluster)).stat([digest.hash]);
+  expect([stat !== undefined, await cluster.readBehind()]).toEqual(want);
+  await cluster.close();
+});
+
+it('fetches a blob that was deleted and stored again, although one of its two holders has gone back unnoticed', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('stored twice');
+  const { hash } = digestBlob(bytes);
+  const store = cluster.storeAt('b');
+  await store.delete([hash]);
+  cluster.down.add('a');
+  await store.write(bytes);
+  cluster.down.delete('a');
+  await cluster.stores.get('c')!.delete([hash]);
+  await cluster.readBehind();
+  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
+  expect(await cluster.readBehind()).toEqual(['c/0']);
+  await cluster.close();
+});
+
+it('keeps the last copy of a blob that was stored again, although it has become stale since', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('stored twice');
+  const { hash } = digestBlob(bytes);
+  const store = cluster.storeAt('a');
+  await store.delete([hash]);
+  cluster.down.add('b');
+  await store.write(bytes);
+  cluster.down.delete('b');
+  await cluster.stores.get('c')!.delete([hash]);
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  expect(await (await fill(cluster)).stat([hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});
+
+it.each([
+  { name: 'as a stale replica', replicas: ['a', 'b', 'c'], joining: [] },
+  { name: 'as a new one, from the only current replica', replicas: ['lost', 'b', 'c'], joining: ['a'] },
+])('catches up while another replica is down, $name', async ({ replicas, joining }) => {
+  const cluster = await MemoryCluster.open({
+    names,
+    placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
+  });
+  const { digest } = await cluster.stores.get('b')!.write(Buffer.from('missed'));
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  for (const name of ['lost', 'c']) cluster.down.add(name);
+  expect(await (await fill(cluster)).stat([digest.hash])).toEqual([{ size: digest.size }]);
+  expect(await cluster.readBehind()).toEqual([]);
+  await cluster.close();
+});
+
+it('does not rely on a single replica that the metadata has just marked as stale', async () => {
+  const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
+  const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
+  for (const name of ['c', 'd']) cluster.down.add(name);
+  await cluster.behind.note(() => [{ nodeId: 'b', group: 0 }]);
+  await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
+  await cluster.close();
+});
+
+it('repairs a stale replica at full speed while a rebalance is throttled', async () => {
+  const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  const bytes = Buffer.from('lacking');
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+  const pace = () => Promise.reject(new Error('a repair was throttled'));
+  for await (const _ of fillGroup({ ...cluster.movePartsAt('a'), pace }, 0));
+  expect(await cluster.stores.get('a')!.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
+  await cluster.close();
+});

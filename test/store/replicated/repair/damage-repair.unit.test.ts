@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest';
+import { sleep } from '../../../../src/base/clock.js';
+import { limits } from '../../../../src/base/limits.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { repairDamage } from '../../../../src/store/replicated/repair/damage-repair.js';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { TurnClock } from '../../../support/turn-clock.js';
+
+const bytes = Buffer.from('damaged on a');
+const digest = digestBlob(bytes);
+
+// `cluster-operations.system.test.ts` has the repair of a real file.
+it.each([
+  { name: 'drops the copy of a deleted blob', replicas: 'abc', holders: 'a', isDeleted: true, isKept: false },
+  {
+    name: 'drops a copy that other nodes have taken over',
+    replicas: 'bc',
+    holders: 'abc',
+    isDeleted: false,
+    isKept: false,
+  },
+  { name: 'keeps a copy that no other node has', replicas: 'bc', holders: 'a', isDeleted: false, isKept: true },
+])('$name', async ({ replicas, holders, isDeleted, isKept }) => {
+  const clock = new TurnClock(500);
+  const placement = { bits: 0, groups: [{ replicas: [...replicas], joining: [], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names: [...'abc'], placement, clock });
+  for (const name of holders) await cluster.stores.get(name)!.write(bytes);
+  if (isDeleted) await cluster.tombstones.record([digest.hash], 'deleted');
+  const stopping = new AbortController();
+  const errors: unknown[] = [];
+  const store = { damagedCount: 1, listDamaged: async () => [digest] };
+  const onFailed = (error: unknown) => errors.push(error);
+  const repairing = repairDamage({ ...cluster.movePartsAt('a'), store, onFailed }, stopping.signal);
+  await sleep(clock, 3 * limits.damageCheckMilliseconds);
+  stopping.abort();
+  await repairing;
+  expect([(await cluster.stores.get('a')!.usage()).blobs, errors]).toEqual([Number(isKept), []]);
+  await cluster.close();
+  clock.stop();
+});

@@ -1,0 +1,47 @@
+// What becomes of the blobs of a node that leaves a group, when the others lack them.
+
+import { expect, it } from 'vitest';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { leaveGroup } from '../../../../src/store/replicated/repair/hand-off.js';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+
+it('has others keep for its own sake what they have as a part', async () => {
+  const group = { replicas: ['b'], joining: [], leaving: ['a'] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
+  const bytes = Buffer.from('stored by its digest, and a part of a file');
+  await cluster.stores.get('a')!.write(bytes);
+  await cluster.stores.get('b')!.write(bytes, { part: true });
+  for await (const _ of leaveGroup(cluster.movePartsAt('a'), 0));
+  expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { kept: true })).toEqual([
+    { size: bytes.length },
+  ]);
+  await cluster.close();
+});
+
+it.each([
+  {
+    name: 'hands off what it has from before, also with a tombstone',
+    hasOldBlobs: true,
+    isDeleted: true,
+    isLeft: true,
+  },
+  {
+    name: 'does not bring back what was deleted while it was away',
+    hasOldBlobs: false,
+    isDeleted: true,
+    isLeft: false,
+  },
+  { name: 'hands off what the replicas lack without a tombstone', hasOldBlobs: false, isDeleted: false, isLeft: true },
+])('$name', async ({ hasOldBlobs, isDeleted, isLeft }) => {
+  const group = { replicas: ['b'], joining: [], leaving: ['a'] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
+  const bytes = Buffer.from('only here');
+  await cluster.stores.get('a')!.write(bytes);
+  if (isDeleted) await cluster.tombstones.record([digestBlob(bytes).hash], 'deleted');
+  await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
+  await cluster.readBehind();
+  for await (const _ of leaveGroup(cluster.movePartsAt('a', { hasOldBlobs: () => hasOldBlobs }), 0));
+  const stats = await Promise.all(['a', 'b'].map((name) => cluster.stores.get(name)!.stat([digestBlob(bytes).hash])));
+  expect(stats.map(([stat]) => stat !== undefined)).toEqual([false, isLeft]);
+  await cluster.close();
+});

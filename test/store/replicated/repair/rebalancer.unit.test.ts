@@ -1,0 +1,134 @@
+// What a node does by itself. The simulated cluster has whole nodes.
+
+import { expect, it } from 'vitest';
+import { sleep } from '../../../../src/base/clock.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { limits } from '../../../../src/base/limits.js';
+import { prefixRange, textKey } from '../../../../src/meta/keys.js';
+import { movedPrefix } from '../../../../src/store/replicated/placement/move-reports.js';
+import { Mover } from '../../../../src/store/replicated/repair/rebalancer.js';
+import { MemoryCluster } from '../../../support/memory-cluster.js';
+import { TurnClock } from '../../../support/turn-clock.js';
+
+it.each([
+  { name: 'tells when a node has no blobs but of its own groups', replicas: ['a'], leaving: [], isTold: true },
+  {
+    name: 'does not while a node has some that it cannot give to others',
+    replicas: ['b'],
+    leaving: ['a'],
+    isTold: false,
+  },
+])('$name', async ({ replicas, leaving, isTold }) => {
+  const clock = new TurnClock(limits.groupCheckPauseMillisecondsMax / 2);
+  const placement = { bits: 0, groups: [{ replicas, joining: [], leaving }] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
+  cluster.down.add('b');
+  let timesTold = 0;
+  const mover = new Mover({
+    ...cluster.movePartsAt('a'),
+    kv: cluster.kv,
+    onInPlace: async () => void timesTold++,
+    onFailed: () => {},
+  });
+  mover.start();
+  await sleep(clock, 5 * limits.groupCheckPauseMillisecondsMax);
+  await mover.close();
+  expect(timesTold > 0).toBe(isTold);
+  await cluster.close();
+  clock.stop();
+});
+
+it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is decided where they lie', async (what) => {
+  const clock = new TurnClock(limits.strayLookMilliseconds / 2);
+  const nowhere = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
+  if (what === 'blobs') await cluster.stores.get('a')!.write(Buffer.from('from before'));
+  const parts = cluster.movePartsAt('a', { hasOldBlobs: () => true });
+  const mover = new Mover({
+    ...parts,
+    notes: { ...parts.notes, hasOwn: async () => what === 'notes' },
+    kv: cluster.kv,
+    onInPlace: async () => {},
+    onFailed: () => {},
+  });
+  mover.start();
+  const readReports = async () => (await cluster.kv.range(prefixRange(textKey(movedPrefix)))).items.length;
+  await sleep(clock, 3 * limits.strayLookMilliseconds);
+  expect(await readReports()).toBe(0);
+  cluster.placement = { bits: 0, groups: [{ replicas: ['b'], joining: [], leaving: [] }] };
+  await sleep(clock, 3 * limits.strayLookMilliseconds);
+  expect(await readReports()).toBe(1);
+  await mover.close();
+  await cluster.close();
+  clock.stop();
+});
+
+it('moves a group once, though it sees other changes before its own', async () => {
+  const placement = { bits: 0, groups: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
+  const { behind } = cluster;
+  const parts = cluster.movePartsAt('a');
+  let tellOfChange = () => {};
+  let [begunCount, endedCount] = [0, 0];
+  const mover = new Mover({
+    ...parts,
+    map: {
+      ...parts.map,
+      onChange(listener) {
+        tellOfChange = listener;
+        return () => {};
+      },
+    },
+    behind: {
+      staleSince: (missed) => behind.staleSince(missed),
+      note: (missed) => behind.note(missed),
+      fillBegins(...fill) {
+        begunCount++;
+        return behind.fillBegins(...fill);
+      },
+      fillEnds: (...fill) => behind.fillEnds(...fill).finally(() => endedCount++),
+    },
+    kv: cluster.kv,
+    onInPlace: async () => {},
+    onFailed: () => {},
+  });
+  mover.start();
+  await expect.poll(() => endedCount).toBe(1);
+  tellOfChange();
+  await mover.close();
+  expect(begunCount).toBe(1);
+  await cluster.close();
+});
+
+it.each([
+  { name: 'a group that fails', code: 'unavailable', attemptsPerMinute: 8 * 24 },
+  { name: 'all groups while the disk is full', code: 'no_space', attemptsPerMinute: 8 * 4 },
+] as const)('leaves $name alone for a while, and longer each time', async ({ code, attemptsPerMinute }) => {
+  const clock = new TurnClock(500);
+  const placement = { bits: 3, groups: Array(8).fill({ replicas: ['b'], joining: ['a'], leaving: [] }) };
+  const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
+  for (let i = 0; i < 100; i++) await cluster.stores.get('b')!.write(Buffer.from(`blob ${i}`));
+  let attempts = 0;
+  let isPossible = false;
+  const mover = new Mover({
+    ...cluster.movePartsAt('a'),
+    async pace() {
+      attempts++;
+      if (!isPossible) throw new CairnError(code, 'not now');
+    },
+    kv: cluster.kv,
+    onInPlace: async () => {},
+    onFailed: () => {},
+  });
+  mover.start();
+  await sleep(clock, 60_000);
+  const before = attempts;
+  await sleep(clock, 3 * 60_000);
+  expect(before).toBeGreaterThan(0);
+  expect(attempts - before).toBeLessThanOrEqual(3 * attemptsPerMinute);
+  isPossible = true;
+  await expect.poll(async () => (await cluster.stores.get('a')!.list({ limit: 1000 })).length).toBe(100);
+  await mover.close();
+  await cluster.close();
+  clock.stop();
+});

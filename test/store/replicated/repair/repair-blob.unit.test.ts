@@ -1,0 +1,124 @@
+// What is left of a blob is enough to make all its copies again.
+
+import { afterEach, expect, it } from 'vitest';
+import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/blob-store.js';
+import { systemClock } from '../../../../src/base/clock.js';
+import type { BlobHash } from '../../../../src/base/digest.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
+import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
+import { mendCopies } from '../../../../src/store/replicated/repair/repair-blob.js';
+import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
+
+/** Its blob is damaged until it is stored again. */
+class DamagedStore extends ForwardingStore {
+  isDamaged = false;
+
+  override async open(hash: BlobHash): Promise<BlobHandle | undefined> {
+    const handle = await super.open(hash);
+    if (handle === undefined || !this.isDamaged) return handle;
+    const read = async () => {
+      throw new CairnError('corrupt', 'bits fell over');
+    };
+    return { digest: handle.digest, localPath: undefined, read, close: () => handle.close() };
+  }
+
+  override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
+    const result = await super.write(source, options);
+    this.isDamaged = false;
+    return result;
+  }
+}
+
+const names = ['a', 'b', 'c'];
+const bytes = Buffer.from('in three places');
+const { hash } = digestBlob(bytes);
+const { signal } = new AbortController();
+
+let cluster: MemoryCluster;
+afterEach(() => cluster.close());
+
+async function openCluster(): Promise<(silent?: string) => ReturnType<typeof mendCopies>> {
+  const openStore = () => new DamagedStore(new MemoryStore());
+  cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0), openStore });
+  return (silent) => {
+    const of = (nodeId: string) => {
+      if (nodeId === silent) throw new CairnError('unavailable', 'no answer');
+      return cluster.stores.get(nodeId)!;
+    };
+    const nodes = new NodeStores({ of, clock: systemClock });
+    return mendCopies({ map: cluster.mapAt('a'), nodes, behind: cluster.behind }, hash, signal);
+  };
+}
+
+const storeOf = (name: string) => cluster.stores.get(name) as DamagedStore;
+
+async function isKept(): Promise<(boolean | undefined)[]> {
+  const stats = names.map(async (name) => {
+    const [there] = await storeOf(name).stat([hash]);
+    const [kept] = await storeOf(name).stat([hash], { kept: true });
+    return there && kept !== undefined;
+  });
+  return Promise.all(stats);
+}
+
+it.each([true, undefined] as const)(
+  'copies that are missing or damaged are made from the last one (part: %s)',
+  async (part) => {
+    const mend = await openCluster();
+    for (const name of ['b', 'c']) await storeOf(name).write(bytes, { part });
+    storeOf('c').isDamaged = true;
+    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 2 });
+    expect(storeOf('c').isDamaged).toBe(false);
+    expect(await isKept()).toEqual(names.map(() => part === undefined));
+    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 0 });
+  },
+);
+
+it.each([
+  { standalone: 'b', part: 'c' },
+  { standalone: 'c', part: 'b' },
+])(
+  'a missing copy is standalone if that on $standalone is, and that on $part is a part',
+  async ({ standalone, part }) => {
+    const mend = await openCluster();
+    await storeOf(standalone).write(bytes);
+    await storeOf(part).write(bytes, { part: true });
+    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 1 });
+    expect((await isKept())[0]).toBe(true);
+  },
+);
+
+it('a blob is lost when no copy is whole', async () => {
+  const mend = await openCluster();
+  await storeOf('b').write(bytes);
+  storeOf('b').isDamaged = true;
+  expect(await mend()).toEqual({ isWhole: false, mendedCopies: 0 });
+  expect(await isKept()).toEqual([undefined, true, undefined]);
+});
+
+it('a node that takes nothing fetches its copy later, and one that is silent is left alone', async () => {
+  const mend = await openCluster();
+  await storeOf('b').write(bytes);
+  await storeOf('c').close();
+  storeOf('a').write = async () => {
+    throw new CairnError('no_space', 'the disk is full');
+  };
+  expect(await mend('c')).toEqual({ isWhole: true, mendedCopies: 0 });
+  expect(await cluster.readBehind()).toEqual(['a/0']);
+});
+
+it('a blob that is deleted meanwhile does not come back', async () => {
+  const mend = await openCluster();
+  await storeOf('b').write(bytes);
+  const { write } = DamagedStore.prototype;
+  storeOf('a').write = async (...blob) => {
+    const result = await write.apply(storeOf('a'), blob);
+    await storeOf('b').delete([hash]);
+    return result;
+  };
+  await mend();
+  expect(await isKept()).toEqual([undefined, undefined, undefined]);
+});

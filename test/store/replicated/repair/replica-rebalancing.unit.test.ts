@@ -1,0 +1,52 @@
+import { expect, it } from 'vitest';
+import { FollowedRows } from '../../../../src/meta/followed-rows.js';
+import { KvState } from '../../../../src/meta/kv-state.js';
+import { LevelKv } from '../../../../src/meta/level-kv.js';
+import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
+import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
+import { countMoves } from '../../../../src/store/replicated/placement/partition-moves.js';
+import { firstPlacement, withFilled } from '../../../../src/store/replicated/placement/placement-events.js';
+import type { DataNode, PlacementAims } from '../../../../src/store/replicated/placement/placement-target.js';
+import { RebalancingCopies } from '../../../../src/store/replicated/repair/replica-rebalancing.js';
+import { ManualClock } from '../../../support/manual-clock.js';
+
+const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
+const aims = (...names: readonly string[]): PlacementAims => ({
+  ...{ nodes: names.map(node), copies: 2, bits: 4, isBehind: () => false, fillsPerNodeMax: 2 },
+});
+
+it('tells how far it is until a new node has its share, and ends the rate then', async () => {
+  const clock = new ManualClock();
+  const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'meta');
+  const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
+  let placement = firstPlacement(aims('a', 'b'), []);
+  let wanted = aims('a', 'b', 'c', 'd');
+  let isHandingOff = true;
+  const rebalancing = new RebalancingCopies({
+    ...{ kv, rows, clock },
+    countMoves: () => countMoves(placement, wanted),
+    isHandingOff: () => isHandingOff,
+    blobsPerGroup: async () => 10,
+  });
+  expect(rebalancing.info()).toMatchObject({ state: 'running', startedAt: undefined });
+  // Half of 16 groups with two copies each.
+  expect(await rebalancing.start('balance_by_capacity', 5000)).toMatchObject({ state: 'running', totalChunks: 160 });
+  await expect.poll(() => rebalancing.bytesPerSecond).toBe(5000);
+  clock.advance(60_000);
+  placement = nextPlacement(placement, wanted);
+  for (const [index, { joining }] of placement.groups.entries()) {
+    for (const nodeId of joining) placement = withFilled(placement, index, nodeId);
+  }
+  const { migratedChunks, estimatedCompletion } = rebalancing.info();
+  expect(migratedChunks).toBe(40);
+  expect(estimatedCompletion).toBe(clock.now() + 3 * 60_000);
+  [placement, wanted] = [firstPlacement(aims('a', 'b'), []), aims('a', 'b')];
+  await rebalancing.endIfDone();
+  expect([rebalancing.info().state, rebalancing.bytesPerSecond]).toEqual(['running', 5000]);
+  isHandingOff = false;
+  await rebalancing.endIfDone();
+  expect(rebalancing.info().state).toBe('completed');
+  await expect.poll(() => rebalancing.bytesPerSecond).toBeUndefined();
+  await rows.close();
+  await kv.close();
+});

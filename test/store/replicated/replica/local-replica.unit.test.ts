@@ -1,0 +1,85 @@
+// What a node does with blobs that come to it together, if it cannot take all of them.
+
+import { expect, it } from 'vitest';
+import type { NamedBlob } from '../../../../src/base/blob-store.js';
+import { systemClock } from '../../../../src/base/clock.js';
+import { CairnError } from '../../../../src/base/errors.js';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
+import type { Placement } from '../../../../src/store/replicated/placement/placement.js';
+import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
+import { OwnStore } from '../../../../src/store/replicated/replica/local-replica.js';
+import { NodeWrites } from '../../../../src/store/replicated/write/node-writes.js';
+
+const blobs = Array.from({ length: 40 }, (_, i): NamedBlob => {
+  const bytes = Buffer.from(`blob ${i}`);
+  return { digest: digestBlob(bytes), bytes };
+});
+const isOfSecond = ({ digest }: NamedBlob) => digest.hash[0]! >= 128;
+const mine = { replicas: ['a'], joining: [], leaving: [] };
+const theirs = { replicas: ['b'], joining: [], leaving: [] };
+
+/** The node `a` of two. The second half of the blobs is not its own, as far as it knows. */
+function open() {
+  let placement: Placement = { bits: 1, groups: [mine, theirs] };
+  const listeners = new Set<() => void>();
+  const own = new OwnStore({
+    ...{ store: new MemoryStore(), clock: systemClock, onSweepLost: async () => {} },
+    map: {
+      self: 'a',
+      get placement() {
+        return placement;
+      },
+      onChange(listener) {
+        listeners.add(listener);
+        return () => listeners.delete(listener);
+      },
+    },
+  });
+  const learn = () => {
+    placement = { bits: 1, groups: [mine, mine] };
+    for (const listener of listeners) listener();
+  };
+  return { own, learn };
+}
+
+const codesOf = (answers: Awaited<ReturnType<OwnStore['writeMany']>>) =>
+  answers.map((answer) => (answer instanceof CairnError ? answer.code : 'stored'));
+
+it('takes all but those that belong elsewhere', async () => {
+  const { own } = open();
+  const answers = await own.writeMany(blobs);
+  expect(codesOf(answers)).toEqual(blobs.map((blob) => (isOfSecond(blob) ? 'conflict' : 'stored')));
+});
+
+it('takes all but those that are being deleted', async () => {
+  const { own } = open();
+  const [first, ...others] = blobs.filter((blob) => !isOfSecond(blob));
+  async function* stalled() {
+    yield first!.bytes.subarray(0, 1);
+    await new Promise(() => {});
+  }
+  const ending = new AbortController();
+  const writing = own.write(stalled(), { expect: first!.digest, signal: ending.signal });
+  await new Promise(setImmediate);
+  const dropping = own.drop([first!.digest.hash], { written: new Set() });
+  expect(codesOf(await own.writeMany([first!, ...others]))).toEqual(['conflict', ...others.map(() => 'stored')]);
+  const waiting = own.writeMany([first!]);
+  ending.abort();
+  await expect(writing).rejects.toMatchObject({ code: 'canceled' });
+  await dropping;
+  expect(codesOf(await waiting)).toEqual(['stored']);
+});
+
+it('is sent by itself what it did not take, as soon as it knows better', async () => {
+  const { own, learn } = open();
+  const nodes = new NodeStores({ of: () => own, clock: systemClock });
+  const writes = new NodeWrites('b', nodes);
+  const [late, early] = [true, false].map((isLate) => {
+    const some = blobs.filter((blob) => isOfSecond(blob) === isLate);
+    return writes.writeMany('a', some, {});
+  });
+  expect(codesOf(await early!)).not.toContain('conflict');
+  learn();
+  expect(codesOf(await late!)).not.toContain('conflict');
+});

@@ -1,0 +1,21 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
+import { CondemnedBlobs } from '../../../../src/store/replicated/replica/pending-deletes.js';
+import { ManualClock } from '../../../support/manual-clock.js';
+
+it('lets many calls wait for one sweep, without a warning of Node in the log', async () => {
+  const warn = vi.spyOn(process, 'emitWarning');
+  onTestFinished(() => warn.mockRestore());
+  const clock = new ManualClock();
+  const condemned = new CondemnedBlobs({ clock, onLost: async () => {} });
+  const { hash } = digestBlob(new Uint8Array(1));
+  condemned.begin('sweep', 'unneeded');
+  condemned.condemn('sweep', [hash]);
+
+  const calls = Array.from({ length: 50 }, () => condemned.decided([hash]));
+  expect(clock.waiting).toBeGreaterThan(calls.length);
+  condemned.end('sweep');
+  await Promise.all(calls);
+  expect(clock.waiting).toBe(0);
+  expect(warn).not.toHaveBeenCalled();
+});

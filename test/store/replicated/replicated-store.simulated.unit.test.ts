@@ -1,0 +1,20 @@
+// What must hold while the nodes of a cluster come and go.
+
+import { describe, expect } from 'vitest';
+import { itRandom } from '../../support/it-random.js';
+import { SimulatedCluster } from '../../support/simulated-cluster.js';
+
+describe('a cluster whose nodes come and go', () => {
+  itRandom('loses nothing that was answered, and has everything in its place in the end', 3, async (random) => {
+    const cluster = new SimulatedCluster(random);
+    try {
+      await cluster.open(random.between(3, 5));
+      await Promise.all([cluster.nemesis(4), cluster.client(), cluster.client(), cluster.client()]);
+      await cluster.settled();
+      await cluster.check();
+      expect(cluster.errors).toEqual([]);
+    } finally {
+      await cluster.close();
+    }
+  });
+});

@@ -1,0 +1,83 @@
+// What becomes of writes and deletions that are under way when others begin to keep copies.
+
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import type { BlobStore } from '../../../src/base/blob-store.js';
+import { limits } from '../../../src/base/limits.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { LoneStore } from '../../../src/store/replicated/unreplicated-store.js';
+import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
+
+const names = ['a', 'b', 'c'];
+const bytes = Buffer.alloc(limits.packedBlobBytesMax + 1, 'a long upload');
+const { hash } = digestBlob(bytes);
+
+let cluster: MemoryCluster;
+let isReplicated: boolean;
+let store: BlobStore;
+
+beforeEach(async () => {
+  cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
+  isReplicated = false;
+  const others = cluster.storeAt('a');
+  store = new LoneStore({ store: cluster.stores.get('a')!, isReplicated: () => isReplicated, others });
+});
+afterEach(() => cluster.close());
+
+async function holders(): Promise<string[]> {
+  const found = [];
+  for (const [name, each] of cluster.stores) if ((await each.stat([hash]))[0] !== undefined) found.push(name);
+  return found;
+}
+
+/** Others begin to keep copies in the middle of it. */
+async function* upload() {
+  yield bytes.subarray(0, 1000);
+  isReplicated = true;
+  yield bytes.subarray(1000);
+}
+
+it.each([
+  { name: 'a stream', write: () => store.write(upload()) },
+  { name: 'a stream with a digest', write: () => store.write(upload(), { expect: digestBlob(bytes) }) },
+  {
+    name: 'one of many',
+    async write() {
+      const writing = store.writeMany([{ digest: digestBlob(bytes), bytes }]);
+      isReplicated = true;
+      return (await writing)[0];
+    },
+  },
+])('takes $name to the others before the answer', async ({ write }) => {
+  expect(await write()).toMatchObject({ existed: false, copies: 3 });
+  expect(await holders()).toEqual(names);
+});
+
+it('calls a blob new that the others have copied from here before it is answered', async () => {
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+  expect(await store.write(upload())).toMatchObject({ existed: false, copies: 3 });
+});
+
+it('takes nothing to the others for a writer who has gone', async () => {
+  const leaving = new AbortController();
+  for (const name of ['b', 'c']) cluster.hanging.add(name);
+  const writing = store.write(upload(), { signal: leaving.signal });
+  await expect.poll(holders).toEqual(['a']);
+  leaving.abort();
+  await expect(writing).rejects.toMatchObject({ code: 'canceled' });
+});
+
+it('writes and deletes here alone until then', async () => {
+  expect(await store.write(bytes)).toMatchObject({ existed: false });
+  expect(await holders()).toEqual(['a']);
+  expect(await store.delete([hash])).toEqual([true]);
+  expect(await holders()).toEqual([]);
+});
+
+it('deletes copies that the others have made meanwhile', async () => {
+  await store.write(bytes);
+  await cluster.stores.get('b')!.write(bytes);
+  const deleting = store.delete([hash]);
+  isReplicated = true;
+  expect(await deleting).toEqual([true]);
+  expect(await holders()).toEqual([]);
+});
