@@ -20,7 +20,7 @@ export interface BlobReader {
   read(digest: Digest): AsyncIterable<Uint8Array>;
 }
 
-export interface CopyParts {
+export interface CopyDeps {
   readonly from: BlobReader;
   readonly to: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   /** Copies become parts. Otherwise they are kept for their own sake. */
@@ -43,14 +43,14 @@ export interface Copied {
   readonly bytes: number;
 }
 
-export async function copyBlobs(parts: CopyParts, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
+export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> | Iterable<Digest>): Promise<Copied> {
   const batches = batchesOf(digests);
   const total = { blobs: 0, bytes: 0 };
   const copy = async () => {
     try {
       for (let next = await batches.next(); !next.done; next = await batches.next()) {
-        refuseWhenCanceled(parts.signal);
-        const { blobs, bytes } = await copyBatch(parts, next.value);
+        refuseWhenCanceled(deps.signal);
+        const { blobs, bytes } = await copyBatch(deps, next.value);
         total.blobs += blobs;
         total.bytes += bytes;
       }
@@ -118,8 +118,8 @@ async function* batchesOf(digests: AsyncIterable<Digest> | Iterable<Digest>): As
   return undefined;
 }
 
-async function copyBatch(parts: CopyParts, batch: readonly Digest[]): Promise<Copied> {
-  const { from, to, part, progress, onLost } = parts;
+async function copyBatch(deps: CopyDeps, batch: readonly Digest[]): Promise<Copied> {
+  const { from, to, part, progress, onLost } = deps;
   const stats = await to.stat(
     batch.map(({ hash }) => hash),
     part ? { held: true } : { kept: true },
@@ -128,7 +128,7 @@ async function copyBatch(parts: CopyParts, batch: readonly Digest[]): Promise<Co
   const bytes = missing.reduce((sum, { size }) => sum + size, 0);
   progress.expect(bytes);
   if (bytes > limits.batchReadBytesMax) {
-    await copyLarge(parts, missing[0]!);
+    await copyLarge(deps, missing[0]!);
   } else {
     const blobs: NamedBlob[] = [];
     for (const [index, read] of (await readTogether(from, missing)).entries()) {
@@ -142,7 +142,7 @@ async function copyBatch(parts: CopyParts, batch: readonly Digest[]): Promise<Co
   return { blobs: missing.length, bytes };
 }
 
-async function copyLarge({ from, to, part, signal, onLost }: CopyParts, digest: Digest): Promise<void> {
+async function copyLarge({ from, to, part, signal, onLost }: CopyDeps, digest: Digest): Promise<void> {
   let failed: { readonly error: unknown } | undefined;
   async function* read() {
     try {

@@ -9,7 +9,7 @@ import { HashSet } from '../store/gc/hash-set.js';
 import type { Marks, Root } from '../store/gc/root.js';
 import { rootRows } from '../store/gc/root-rows.js';
 
-export interface NeededSetParts {
+export interface NeededSetDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   readonly kinds: DataKinds;
@@ -27,7 +27,7 @@ export interface Lack {
   readonly mayNeedAny: boolean;
 }
 
-export async function findNeeded({ store, kv, kinds, present, onLack }: NeededSetParts): Promise<HashSet> {
+export async function findNeeded({ store, kv, kinds, present, onLack }: NeededSetDeps): Promise<HashSet> {
   const needed = new HashSet();
   const nodes = new HashSet();
   const mark = async (root: Root) => {

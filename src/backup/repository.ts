@@ -20,7 +20,7 @@ import { type CopyProgress, noting } from './copy-blobs.js';
 import { someOf } from './left-out.js';
 import { describeLack, findNeeded, type Lack } from './reachable-set.js';
 import { allBlobs } from './snapshot.js';
-import { type VerifyParts, verifyBlobs } from './verify-blobs.js';
+import { type VerifyDeps, verifyBlobs } from './verify-blobs.js';
 
 /** The name that all backups of a place have. */
 const backupName = 'backup';
@@ -45,7 +45,7 @@ export interface PlaceStore {
   close(): Promise<void>;
 }
 
-export interface BackupPlaceParts extends PlaceStore {
+export interface BackupPlaceDeps extends PlaceStore {
   readonly clock: Clock;
   readonly random: Random;
   readonly kinds: DataKinds;
@@ -53,15 +53,15 @@ export interface BackupPlaceParts extends PlaceStore {
 
 export class BackupPlace {
   readonly store: BlobStore;
-  readonly #parts: BackupPlaceParts;
+  readonly #deps: BackupPlaceDeps;
   readonly #names: TreeNames;
   /** An earlier run was interrupted, and may have left blobs that no backup needs. */
   #hasLeftovers = false;
 
-  private constructor(parts: BackupPlaceParts) {
-    const { kv } = parts;
-    this.store = parts.store;
-    this.#parts = parts;
+  private constructor(deps: BackupPlaceDeps) {
+    const { kv } = deps;
+    this.store = deps.store;
+    this.#deps = deps;
     // Nobody else stores or deletes anything here.
     const retention: Retention = {
       deletedCount: 0,
@@ -72,26 +72,26 @@ export class BackupPlace {
       hold: () => () => {},
       letGo: () => {},
     };
-    this.#names = new TreeNames({ ...parts, retention });
+    this.#names = new TreeNames({ ...deps, retention });
   }
 
   /** Closes what it was given if it fails: with `failed_precondition` when the store has other things than backups. */
-  static async open(parts: BackupPlaceParts): Promise<BackupPlace> {
+  static async open(deps: BackupPlaceDeps): Promise<BackupPlace> {
     try {
-      const isKnown = parts.isForBackups || (await parts.kv.get(ownerKey)) !== undefined;
-      if (!isKnown && (await parts.store.usage()).blobs > 0) {
+      const isKnown = deps.isForBackups || (await deps.kv.get(ownerKey)) !== undefined;
+      if (!isKnown && (await deps.store.usage()).blobs > 0) {
         throw new CairnError('failed_precondition', 'it has blobs of its own, and no backups: name another place');
       }
-      return new BackupPlace(parts);
+      return new BackupPlace(deps);
     } catch (error) {
-      await parts.close();
+      await deps.close();
       throw error;
     }
   }
 
   /** `failed_precondition` if the place has the backups of another cluster. */
   async belongTo(cluster: string): Promise<void> {
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     const found = await kv.get(ownerKey);
     const owner = found && (decodeJsonRow(found.value) as { readonly cluster: string }).cluster;
     if (owner === cluster) return;
@@ -106,7 +106,7 @@ export class BackupPlace {
 
   /** The number of a backup that has what later ones lack, because the server has gone back in time. */
   async newerBackup(): Promise<number | undefined> {
-    const row = await this.#parts.kv.get(newerKey);
+    const row = await this.#deps.kv.get(newerKey);
     return row && Number(Buffer.from(row.value).toString());
   }
 
@@ -116,12 +116,12 @@ export class BackupPlace {
       version === undefined
         ? ({ kind: 'delete', range: { start: newerKey } } as const)
         : ({ kind: 'put', key: newerKey, value: textKey(String(version)) } as const);
-    await this.#parts.kv.txn({ success: [operation] });
+    await this.#deps.kv.txn({ success: [operation] });
   }
 
   /** To be called before blobs are copied. */
   async begin(): Promise<void> {
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     this.#hasLeftovers = (await kv.get(unfinishedKey)) !== undefined;
     if (!this.#hasLeftovers) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
   }
@@ -129,7 +129,7 @@ export class BackupPlace {
   /** To be called after the backup was added, and older ones were pruned. Deletes what interrupted runs have left. */
   async finish(): Promise<void> {
     if (this.#hasLeftovers) await this.deleteLeftovers();
-    await this.#parts.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
+    await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
   }
 
   /** Deletes the blobs that no backup needs, and returns how many. None while a damaged backup may need any blob. */
@@ -147,17 +147,17 @@ export class BackupPlace {
   async verifySome(signal: AbortSignal): Promise<Digest[]> {
     const { store } = this;
     const known = await this.#knownDamaged();
-    if (this.#parts.isRemote) return known;
+    if (this.#deps.isRemote) return known;
     const needed = Math.ceil((await store.usage()).bytes / limits.backupVerifiedBytes);
     const sharesCount = Math.max(1, Math.min(needed, limits.backupVerifyRoundsCountMax));
     const share = ((await this.list().next()).value?.version ?? 0) % sharesCount;
-    const reads: VerifyParts['reads'] = (hash) => hash[0]! % sharesCount === share;
+    const reads: VerifyDeps['reads'] = (hash) => hash[0]! % sharesCount === share;
     return [...known, ...(await verifyBlobs({ store, signal, reads }, allBlobs(store)))];
   }
 
   /** Reads all blobs. Returns those that are damaged, and one error for them and for each backup that is found to lack a blob. */
   async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
-    const { store, kv, kinds } = this.#parts;
+    const { store, kv, kinds } = this.#deps;
     progress.expect((await store.usage()).bytes);
     const [listed, unusable] = [new HashSet(), new HashSet()];
     const known = await this.#knownDamaged();
@@ -178,7 +178,7 @@ export class BackupPlace {
   }
 
   async #knownDamaged(): Promise<Digest[]> {
-    const { listDamaged: list } = this.#parts;
+    const { listDamaged: list } = this.#deps;
     const damaged: Digest[] = [];
     if (list !== undefined) for await (const digest of allBlobs({ list })) damaged.push(digest);
     return damaged;
@@ -196,7 +196,7 @@ export class BackupPlace {
 
   /** The newest first. */
   async *list(): AsyncGenerator<NamedTree> {
-    if ((await this.#parts.kv.get(treeNameKeys.name(backupName))) === undefined) return;
+    if ((await this.#deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
     let before: number | undefined;
     for (let more = true; more; ) {
       const page = await this.#names.versions(backupName, { before, limit: limits.filesPageCountMax });
@@ -219,13 +219,13 @@ export class BackupPlace {
   /** Removes already what the rule will let go once there is another backup. The newest one stays, whatever the rule says. */
   async makeRoom(rule: KeepRule): Promise<number> {
     for await (const { version } of this.list()) {
-      return this.prune(rule, { before: version, next: this.#parts.clock.now() });
+      return this.prune(rule, { before: version, next: this.#deps.clock.now() });
     }
     return 0;
   }
 
   async #collect(): Promise<number> {
-    const { store, kv, kinds, compact } = this.#parts;
+    const { store, kv, kinds, compact } = this.#deps;
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);
     const unreadable: Root[] = [];
@@ -258,6 +258,6 @@ export class BackupPlace {
   }
 
   close(): Promise<void> {
-    return this.#parts.close();
+    return this.#deps.close();
   }
 }

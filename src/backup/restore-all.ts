@@ -26,7 +26,7 @@ export interface RestoreTarget {
   onBegin?(): Promise<void>;
 }
 
-export interface RestoreParts {
+export interface RestoreDeps {
   readonly moment: Moment;
   readonly kinds: DataKinds;
   /** Has the blobs of the backup. */
@@ -37,8 +37,8 @@ export interface RestoreParts {
 }
 
 /** Returns what the backup has lost, or never had whole. `failed_precondition` if there are other names or accounts. */
-export async function restoreAll(parts: RestoreParts): Promise<CairnError[]> {
-  const { moment, kinds, from, to, signal, progress } = parts;
+export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
+  const { moment, kinds, from, to, signal, progress } = deps;
   const takes = (key: Uint8Array) => !to.isRunning || kinds.isPortable(key);
   for await (const { key, value } of allRows(to.kv)) {
     if (kinds.isContent(key) && takes(key)) await refuseOther(moment, key, value);

@@ -9,9 +9,9 @@ import type { Selection } from '../store/gc/data-kind.js';
 import { PassedMarks } from '../store/gc/marks.js';
 import { copyBlobs, readerOf } from './copy-blobs.js';
 import { someOf } from './left-out.js';
-import type { RestoreParts } from './restore-all.js';
+import type { RestoreDeps } from './restore-all.js';
 
-export interface RestoreItemParts extends RestoreParts {
+export interface RestoreItemDeps extends RestoreDeps {
   /** Whether a root of the server needs the blob. */
   isNeeded(blob: BlobHash): Promise<boolean>;
 }
@@ -20,8 +20,8 @@ export interface RestoreItemParts extends RestoreParts {
  * Returns false, and changes nothing, if the backup has no such item. `failed_precondition` if the server has another item of that name,
  * `corrupt` if the backup has lost a part of it. The caller holds the server's parts.
  */
-export async function restoreItem(parts: RestoreItemParts, selection: Selection): Promise<boolean> {
-  const { moment, to } = parts;
+export async function restoreItem(deps: RestoreItemDeps, selection: Selection): Promise<boolean> {
+  const { moment, to } = deps;
   const { rows: ranges = [], notes = [], blobs = [], isSet = false } = selection;
   const rows = await rowsIn(moment.rows, ranges);
   if (ranges.length > 0 && rows.length === 0) return false;
@@ -32,15 +32,15 @@ export async function restoreItem(parts: RestoreItemParts, selection: Selection)
     missing.delete(keyName(key));
   }
 
-  const { wanted, isWhole } = await blobsOf(parts, rows, blobs);
-  const [standalone, collectable] = [await take(parts, 'kept', wanted), await take(parts, 'parts', wanted)];
+  const { wanted, isWhole } = await blobsOf(deps, rows, blobs);
+  const [standalone, collectable] = [await take(deps, 'kept', wanted), await take(deps, 'parts', wanted)];
   if (rows.length === 0 && wanted.size > 0) return false;
   if (wanted.size > 0 || !isWhole) throw damaged([...wanted.values()]);
-  await copy(parts, standalone, undefined);
-  await copy(parts, collectable, true);
+  await copy(deps, standalone, undefined);
+  await copy(deps, collectable, true);
   if (rows.length === 0) {
     // A part that was asked for by itself, and that nothing needs, would be collected again.
-    for (const part of collectable) if (!(await parts.isNeeded(part.hash))) await copy(parts, [part], undefined);
+    for (const part of collectable) if (!(await deps.isNeeded(part.hash))) await copy(deps, [part], undefined);
   }
 
   if (notes.length > 0) await to.notes.write(notes);
@@ -71,7 +71,7 @@ async function rowsIn(kv: Pick<KvStore, 'range'>, ranges: readonly KeyRange[]): 
 }
 
 /** The given blobs and all that the rows reference, by `hashKey`. */
-async function blobsOf({ moment, kinds, from }: RestoreParts, rows: readonly KeyValue[], given: readonly BlobHash[]) {
+async function blobsOf({ moment, kinds, from }: RestoreDeps, rows: readonly KeyValue[], given: readonly BlobHash[]) {
   const wanted = new Map<string, BlobHash>();
   const marks = new PassedMarks((hash) => {
     if (!hashesEqual(hash, emptyDigest.hash)) wanted.set(hashKey(hash), hash);
@@ -87,7 +87,7 @@ async function blobsOf({ moment, kinds, from }: RestoreParts, rows: readonly Key
 }
 
 /** Removes from `wanted` the blobs that the folder of the backup has, and returns them. */
-async function take({ moment }: RestoreParts, folder: 'kept' | 'parts', wanted: Map<string, BlobHash>) {
+async function take({ moment }: RestoreDeps, folder: 'kept' | 'parts', wanted: Map<string, BlobHash>) {
   const found: Digest[] = [];
   for await (const digest of moment.blobs(folder)) {
     if (wanted.size === 0) break;
@@ -96,7 +96,7 @@ async function take({ moment }: RestoreParts, folder: 'kept' | 'parts', wanted: 
   return found;
 }
 
-async function copy({ from, to, signal, progress }: RestoreParts, digests: readonly Digest[], part: true | undefined) {
+async function copy({ from, to, signal, progress }: RestoreDeps, digests: readonly Digest[], part: true | undefined) {
   const lost: BlobHash[] = [];
   const onLost = ({ hash }: Digest) => void lost.push(hash);
   await copyBlobs({ from: readerOf(from), to: to.store, part, signal, progress, onLost }, digests);

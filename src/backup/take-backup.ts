@@ -17,7 +17,7 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import { backedUpRows } from './backed-up-rows.js';
 import { BlobGatherer } from './blob-batcher.js';
-import { type BlobReader, type CopyParts, type CopyProgress, copyBlobs, noting } from './copy-blobs.js';
+import { type BlobReader, type CopyDeps, type CopyProgress, copyBlobs, noting } from './copy-blobs.js';
 import { someOf } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeLack, findNeeded, type Lack } from './reachable-set.js';
@@ -41,7 +41,7 @@ export interface BackupSource extends BlobReader {
   holdAll(onLost: () => void): Promise<() => void>;
 }
 
-export interface TakeBackupParts {
+export interface TakeBackupDeps {
   readonly source: BackupSource;
   readonly place: BackupPlace;
   readonly kinds: DataKinds;
@@ -54,8 +54,8 @@ export interface TakeBackupParts {
   readonly onLoss: (error: CairnError) => void;
 }
 
-export async function takeBackup(parts: TakeBackupParts): Promise<NamedTree> {
-  const { source, place, host, onLoss } = parts;
+export async function takeBackup(deps: TakeBackupDeps): Promise<NamedTree> {
+  const { source, place, host, onLoss } = deps;
   const cluster = Buffer.from((await source.kv.get(textKey('cluster/id')))?.value ?? []).toString();
   await place.belongTo(cluster);
   await place.begin();
@@ -65,7 +65,7 @@ export async function takeBackup(parts: TakeBackupParts): Promise<NamedTree> {
       isHeld = false;
     });
     try {
-      const { losses, ...copied } = await copyMoment(parts, cluster);
+      const { losses, ...copied } = await copyMoment(deps, cluster);
       if (isHeld) {
         for (const loss of losses) onLoss(loss);
         return await place.add({ ...copied, host });
@@ -87,8 +87,8 @@ interface CopiedMoment extends Pick<NamedTree, 'tree' | 'itemCount' | 'fileBytes
   readonly losses: readonly CairnError[];
 }
 
-async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<CopiedMoment> {
-  const { source, place, kinds, clock, signal, progress } = parts;
+async function copyMoment(deps: TakeBackupDeps, cluster: string): Promise<CopiedMoment> {
+  const { source, place, kinds, clock, signal, progress } = deps;
   const { store } = place;
   const made = new BlobGatherer(store);
   const taken = clock.now();
@@ -102,7 +102,7 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
   const notes = await storePages(source.notes());
   const listed = new HashSet();
   const unreadable: BlobHash[] = [];
-  const onLost: CopyParts['onLost'] = ({ hash }, error) => {
+  const onLost: CopyDeps['onLost'] = ({ hash }, error) => {
     // What is missing was deleted since it was listed.
     if (error !== undefined) unreadable.push(hash);
   };
@@ -121,7 +121,7 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
     const blob = kinds.referenceIn(value);
     if (blob !== undefined) needed.add(blob);
   }
-  const { carried, lost } = await findDamaged(parts, { listed, present, needed });
+  const { carried, lost } = await findDamaged(deps, { listed, present, needed });
   const isKept = (hash: BlobHash) => (listed.has(hash) && !listedParts.has(hash)) || carried.standalone.has(hash);
   const lacking = new Set(lacks.map(({ blob }) => blob && hashKey(blob)));
   for (const hash of lost) if (!lacking.has(hashKey(hash))) unreadable.push(hash);
@@ -137,7 +137,7 @@ async function copyMoment(parts: TakeBackupParts, cluster: string): Promise<Copi
 
 /** A damaged blob was not deleted, so the repository's copy, which may be the last good one, belongs to the new backup, too. */
 async function findDamaged(
-  { source, place }: TakeBackupParts,
+  { source, place }: TakeBackupDeps,
   { listed, present, needed }: Readonly<Record<'listed' | 'present' | 'needed', HashSet>>,
 ) {
   const wasStandalone = new HashSet();

@@ -10,7 +10,7 @@ import { limits } from '../base/limits.js';
 import { createHasher } from '../lib/blake3/hasher.js';
 import type { CopyProgress } from './copy-blobs.js';
 
-export interface VerifyParts {
+export interface VerifyDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly signal: AbortSignal;
   readonly progress?: Pick<CopyProgress, 'advance'> | undefined;
@@ -20,17 +20,17 @@ export interface VerifyParts {
 
 /** Returns those of the blobs that are damaged, missing or unreadable. */
 export async function verifyBlobs(
-  parts: VerifyParts,
+  deps: VerifyDeps,
   blobs: AsyncIterable<Digest> | Iterable<Digest>,
 ): Promise<Digest[]> {
-  const { signal, progress, reads = () => true } = parts;
+  const { signal, progress, reads = () => true } = deps;
   const damaged: Digest[] = [];
   for await (const blob of blobs) {
     refuseWhenCanceled(signal);
     const isRead = reads(blob.hash);
     if (!isRead && blob.size <= limits.packedBlobBytesMax) continue;
     try {
-      if (!(await isWhole(parts, blob, isRead))) damaged.push(blob);
+      if (!(await isWhole(deps, blob, isRead))) damaged.push(blob);
     } catch (error) {
       if (!['corrupt', 'storage', 'not_found'].includes(errorCode(error))) throw error;
       damaged.push(blob);
@@ -40,7 +40,7 @@ export async function verifyBlobs(
   return damaged;
 }
 
-async function isWhole({ store, signal }: VerifyParts, { hash }: Digest, isRead: boolean): Promise<boolean> {
+async function isWhole({ store, signal }: VerifyDeps, { hash }: Digest, isRead: boolean): Promise<boolean> {
   const handle = await store.open(hash);
   if (handle === undefined) return false;
   if (!isRead) return handle.close().then(() => true);

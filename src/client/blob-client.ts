@@ -94,7 +94,7 @@ export interface TreeCheck {
   readonly missing: readonly Digest[];
 }
 
-export interface BlobClientParts {
+export interface BlobClientDeps {
   readonly connection: BlobConnection;
   readonly hashEngine: HashEngine;
 }
@@ -106,7 +106,7 @@ export class BlobClient {
   #services: Promise<Services> | undefined;
   #provenRange: Promise<typeof import('./blobs/proven-range.js')> | undefined;
 
-  constructor({ connection, hashEngine }: BlobClientParts) {
+  constructor({ connection, hashEngine }: BlobClientDeps) {
     this.#connection = connection;
     this.#hashEngine = hashEngine;
   }

@@ -24,7 +24,7 @@ import { limits } from '../base/limits.js';
 import { writeEach } from '../base/write-each.js';
 import type { CairnClient } from './cairn-client.js';
 
-export interface RemoteStoreParts {
+export interface RemoteStoreDeps {
   /** Closed with the store. */
   readonly client: CairnClient;
   /** What the server promises for an answered write. */
@@ -37,7 +37,7 @@ export class RemoteStore implements BlobStore {
   readonly #writes = new Set<Promise<unknown>>();
   #closed = false;
 
-  constructor({ client, durability }: RemoteStoreParts) {
+  constructor({ client, durability }: RemoteStoreDeps) {
     this.#client = client;
     this.#durability = durability;
   }

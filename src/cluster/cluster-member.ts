@@ -5,12 +5,12 @@ import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { StewardCalls } from './coordinator-calls.js';
-import { Stewardship, type StewardshipParts } from './coordinator-election.js';
+import { Stewardship, type StewardshipDeps } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
 import type { ClusterNode, NodeDescription } from './node-rows.js';
 import { type Nodes, noNode } from './nodes.js';
 
-export interface ClusterMemberParts extends StewardshipParts {
+export interface ClusterMemberDeps extends StewardshipDeps {
   readonly nodes: Nodes;
   readonly clock: Clock;
   /** Calls to the node at this address. They must end within seconds. */
@@ -30,7 +30,7 @@ export interface KnownNode extends ClusterNode {
 }
 
 export class ClusterMember implements StewardCalls {
-  readonly #parts: ClusterMemberParts;
+  readonly #deps: ClusterMemberDeps;
   readonly #stewardship: Stewardship;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
@@ -46,9 +46,9 @@ export class ClusterMember implements StewardCalls {
   /** The last answer of a steward, by the nodes' names. */
   #reports: ReadonlyMap<string, NodeReport> = new Map();
 
-  constructor(parts: ClusterMemberParts) {
-    this.#parts = parts;
-    this.#stewardship = new Stewardship(parts);
+  constructor(deps: ClusterMemberDeps) {
+    this.#deps = deps;
+    this.#stewardship = new Stewardship(deps);
   }
 
   /** Undefined unless this node is the steward. */
@@ -96,13 +96,13 @@ export class ClusterMember implements StewardCalls {
     this.#stopping.abort();
     const gone = new AbortController();
     void this.#leave().then(() => gone.abort());
-    await sleep(this.#parts.clock, limits.leaveMillisecondsMax, gone.signal);
+    await sleep(this.#deps.clock, limits.leaveMillisecondsMax, gone.signal);
   }
 
   /** Never rejects. */
   async #leave(): Promise<void> {
     await this.#running;
-    const { nodes, nodeId, isAlone, onTrouble } = this.#parts;
+    const { nodes, nodeId, isAlone, onTrouble } = this.#deps;
     if (!this.#hasJoined || isAlone) return;
     await this.#stewardship.resign().catch(onTrouble);
     await nodes.setOnline(nodeId, false).catch(onTrouble);
@@ -111,7 +111,7 @@ export class ClusterMember implements StewardCalls {
   /** All nodes. Where the steward cannot be asked, with what was known last. */
   async known(): Promise<readonly KnownNode[]> {
     const reports = await this.#askForReports();
-    return this.#parts.nodes.list().map((node) => {
+    return this.#deps.nodes.list().map((node) => {
       const { isSuspect = false, heartbeat } = reports.get(node.nodeId) ?? {};
       return { ...node, heartbeat, state: isSuspect && node.state === 'online' ? 'suspect' : node.state };
     });
@@ -120,7 +120,7 @@ export class ClusterMember implements StewardCalls {
   /** As `Nodes.register`, but `already_exists` while a node of that name is alive at another address. */
   async register(node: NodeDescription): Promise<void> {
     const { nodeId, url } = node;
-    const before = this.#parts.nodes.find(nodeId);
+    const before = this.#deps.nodes.find(nodeId);
     if (before?.isOnline && before.url !== url) {
       const report = (await this.#askForReports()).get(nodeId);
       if (report?.heartbeat !== undefined && !report.isSuspect) {
@@ -129,21 +129,21 @@ export class ClusterMember implements StewardCalls {
         throw new CairnError('already_exists', message, { subject });
       }
     }
-    await this.#parts.nodes.register(node);
+    await this.#deps.nodes.register(node);
   }
 
   async heartbeat(turn: number, nodeId: string, stats: NodeStats): Promise<number> {
     const heartbeats = this.#heardAs(turn);
-    const node = this.#parts.nodes.find(nodeId);
+    const node = this.#deps.nodes.find(nodeId);
     if (node === undefined) throw noNode(nodeId);
     heartbeats.hear(nodeId, stats);
-    if (!node.isOnline) await this.#parts.nodes.setOnline(nodeId, true, [this.compare()]);
+    if (!node.isOnline) await this.#deps.nodes.setOnline(nodeId, true, [this.compare()]);
     return heartbeats.intervalMilliseconds;
   }
 
   async reports(turn: number): Promise<readonly NodeReport[]> {
     const heartbeats = this.#heardAs(turn);
-    return this.#parts.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
+    return this.#deps.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
   }
 
   /** A heartbeat for the steward, whoever that is. `unavailable` while there is none. */
@@ -153,10 +153,10 @@ export class ClusterMember implements StewardCalls {
   }
 
   #steward(): { readonly turn: number; readonly calls: StewardCalls } {
-    const { nodes, callOf } = this.#parts;
+    const { nodes, callOf } = this.#deps;
     if (this.turn !== undefined) return { turn: this.turn, calls: this };
     const { nodeId = '', turn = 0 } = this.#stewardship.steward ?? {};
-    const node = nodeId === this.#parts.nodeId ? undefined : nodes.find(nodeId);
+    const node = nodeId === this.#deps.nodeId ? undefined : nodes.find(nodeId);
     if (node === undefined) throw new CairnError('unavailable', 'no node looks after the cluster at present');
     return { turn, calls: callOf(node.url) };
   }
@@ -165,7 +165,7 @@ export class ClusterMember implements StewardCalls {
     if (this.turn !== turn) throw new CairnError('unavailable', 'this node does not look after the cluster any more');
     if (this.#heard?.turn !== turn) {
       const known = this.#hasStoodBackFor(turn) ? this.#heard?.heartbeats : undefined;
-      this.#heard = { turn, heartbeats: known ?? new Heartbeats(this.#parts.clock) };
+      this.#heard = { turn, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
     }
     return this.#heard.heartbeats;
   }
@@ -177,7 +177,7 @@ export class ClusterMember implements StewardCalls {
 
   /** Callers within a short time share one question. Never rejects: without an answer, the last one stands. */
   async #askForReports(): Promise<ReadonlyMap<string, NodeReport>> {
-    const now = this.#parts.clock.monotonic();
+    const now = this.#deps.clock.monotonic();
     const isFresh = this.#question && now - this.#question.askedAt < limits.nodeReportsMilliseconds;
     if (!isFresh) this.#question = { askedAt: now, isAnswered: this.#ask().catch(() => {}) };
     await this.#question?.isAnswered;
@@ -191,7 +191,7 @@ export class ClusterMember implements StewardCalls {
 
   /** Never rejects. */
   async #run(self: OwnDescription, onAttempt: () => void): Promise<void> {
-    const { clock, onTrouble } = this.#parts;
+    const { clock, onTrouble } = this.#deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       let pause: number = limits.heartbeatMilliseconds;
@@ -210,7 +210,7 @@ export class ClusterMember implements StewardCalls {
 
   /** Answers the time until the next one. */
   async #beat(self: OwnDescription): Promise<number> {
-    const { nodes, nodeId, stats: measure } = this.#parts;
+    const { nodes, nodeId, stats: measure } = this.#deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
     if (registered === undefined && this.#hasJoined) {
@@ -233,12 +233,12 @@ export class ClusterMember implements StewardCalls {
   /** Whether another node is to take over first. */
   #standsBack(): boolean {
     const since = this.#stoodBack?.at ?? Number.NEGATIVE_INFINITY;
-    return this.#parts.clock.monotonic() - since < limits.stewardSilenceMillisecondsMax;
+    return this.#deps.clock.monotonic() - since < limits.stewardSilenceMillisecondsMax;
   }
 
   /** Writes down what has changed about the nodes. */
   async #judge(turn: number): Promise<void> {
-    const { nodes } = this.#parts;
+    const { nodes } = this.#deps;
     const heartbeats = this.#heardAs(turn);
     heartbeats.expect(nodes.list().map(({ nodeId }) => nodeId));
     await this.#refuseWhenDeaf(turn, heartbeats);
@@ -259,7 +259,7 @@ export class ClusterMember implements StewardCalls {
    * the others are lost.
    */
   async #refuseWhenDeaf(turn: number, heartbeats: Heartbeats): Promise<void> {
-    const { nodes, nodeId, clock } = this.#parts;
+    const { nodes, nodeId, clock } = this.#deps;
     const others = nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     const isHeard = (node: ClusterNode) =>
       heartbeats.report(node.nodeId)?.heartbeat !== undefined && !heartbeats.isSilent(node.nodeId);

@@ -11,7 +11,7 @@ import { textKey, unchanged } from '../meta/keys.js';
 import type { Compare, KvStore } from '../meta/kv.js';
 import { nodesPrefix } from './node-rows.js';
 
-export interface StewardshipParts {
+export interface StewardshipDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Those under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
@@ -32,26 +32,26 @@ export const stewardKey = 'cluster/steward';
 const key = textKey(stewardKey);
 
 export class Stewardship {
-  readonly #parts: StewardshipParts;
+  readonly #deps: StewardshipDeps;
   /** What this node has written while it is the steward. */
   #held: { readonly turn: number; readonly value: Uint8Array; readonly renewedAt: number } | undefined;
   /** The row as this node saw it last, and when it saw it first. */
   #seen: { readonly revision: number; readonly at: number } | undefined;
 
-  constructor(parts: StewardshipParts) {
-    this.#parts = parts;
+  constructor(deps: StewardshipDeps) {
+    this.#deps = deps;
   }
 
   /** As the metadata says; undefined before the first one. */
   get steward(): Steward | undefined {
-    const row = this.#parts.rows.get(stewardKey);
+    const row = this.#deps.rows.get(stewardKey);
     return row && decodeSteward(row.value);
   }
 
   /** The turn of this node; undefined unless it is the steward. */
   get turn(): number | undefined {
     const held = this.#held;
-    const isFresh = held && this.#parts.clock.monotonic() - held.renewedAt < limits.stewardSilenceMillisecondsMax;
+    const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.stewardSilenceMillisecondsMax;
     return isFresh ? held.turn : undefined;
   }
 
@@ -63,7 +63,7 @@ export class Stewardship {
 
   /** Renews the row, or takes over where that is due. To be called with every heartbeat, and never twice at once. */
   async look(): Promise<void> {
-    const { kv, rows, clock, nodeId, isAlone } = this.#parts;
+    const { kv, rows, clock, nodeId, isAlone } = this.#deps;
     const now = clock.monotonic();
     if (this.#held !== undefined) {
       const { turn, value } = this.#held;
@@ -97,7 +97,7 @@ export class Stewardship {
     const value = encodeSteward({ nodeId: '', turn: this.#held.turn });
     const compares = [this.compare()];
     this.#held = undefined;
-    await this.#parts.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
+    await this.#deps.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
   }
 }
 

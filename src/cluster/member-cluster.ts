@@ -18,7 +18,7 @@ import type { Rebalancing } from './rebalancing.js';
 import type { Recovery } from './recovery.js';
 import type { Tasks } from './tasks.js';
 
-export interface MemberClusterParts {
+export interface MemberClusterDeps {
   readonly clusterId: string;
   /** This node. */
   readonly nodeId: string;
@@ -38,14 +38,14 @@ export interface MemberClusterParts {
 }
 
 export class MemberCluster implements Cluster {
-  readonly #parts: MemberClusterParts;
+  readonly #deps: MemberClusterDeps;
 
-  constructor(parts: MemberClusterParts) {
-    this.#parts = parts;
+  constructor(deps: MemberClusterDeps) {
+    this.#deps = deps;
   }
 
   async info(): Promise<ClusterInfo> {
-    const { clusterId, nodeId, member, stats, chunkCount } = this.#parts;
+    const { clusterId, nodeId, member, stats, chunkCount } = this.#deps;
     const [known, own] = await Promise.all([member.known(), stats()]);
     const nodes = known.map((node) => nodeInfo(node, node.nodeId === nodeId ? own : node.heartbeat?.stats));
     const [alone] = nodes;
@@ -57,20 +57,20 @@ export class MemberCluster implements Cluster {
   }
 
   async setMaintenance(nodeId: string, maintenance: boolean): Promise<NodeInfo> {
-    await this.#parts.nodes.setMaintenance(nodeId, maintenance);
+    await this.#deps.nodes.setMaintenance(nodeId, maintenance);
     return (await this.info()).nodes.find((node) => node.nodeId === nodeId)!;
   }
 
   refuseWrites(): void {
-    this.#parts.refuseWrites();
+    this.#deps.refuseWrites();
   }
 
   recover(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {
-    return this.#parts.recovery.start(chunks, priority);
+    return this.#deps.recovery.start(chunks, priority);
   }
 
   recoveryTask(taskId: string): RecoveryTask {
-    const { nodeId, nodes, recovery, tasks } = this.#parts;
+    const { nodeId, nodes, recovery, tasks } = this.#deps;
     const task = tasks.find(taskId);
     if (task?.recovery === undefined || task.nodeId === nodeId) return recovery.find(taskId);
     if (task.phase !== 'completed' && !nodes.find(task.nodeId)?.isOnline) {
@@ -84,25 +84,25 @@ export class MemberCluster implements Cluster {
   }
 
   rebalance(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo> {
-    return this.#parts.rebalancing.start(strategy, maxBytesPerSecond);
+    return this.#deps.rebalancing.start(strategy, maxBytesPerSecond);
   }
 
   rebalanceInfo(): RebalanceInfo {
-    return this.#parts.rebalancing.info();
+    return this.#deps.rebalancing.info();
   }
 
   copyCount(): number {
-    return this.#parts.keepers?.copyCount() ?? 1;
+    return this.#deps.keepers?.copyCount() ?? 1;
   }
 
   keepersOf(blob: BlobHash): readonly string[] {
-    return this.#parts.keepers?.keepersOf(blob) ?? [this.#parts.nodeId];
+    return this.#deps.keepers?.keepersOf(blob) ?? [this.#deps.nodeId];
   }
 
   async close(): Promise<void> {
-    await this.#parts.recovery.close();
-    await this.#parts.tasks.close();
-    await this.#parts.member.close();
+    await this.#deps.recovery.close();
+    await this.#deps.tasks.close();
+    await this.#deps.member.close();
   }
 }
 

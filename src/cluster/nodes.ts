@@ -22,7 +22,7 @@ import {
   stateOf,
 } from './node-rows.js';
 
-export interface NodesParts {
+export interface NodesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Those under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>;
@@ -31,16 +31,16 @@ export interface NodesParts {
 }
 
 export class Nodes {
-  readonly #parts: NodesParts;
+  readonly #deps: NodesDeps;
   readonly #listeners = new Set<() => void>();
   readonly #stopFollowing: () => void;
   #list: readonly ClusterNode[] = [];
   /** What `#list` was made from. */
   #source = '';
 
-  constructor(parts: NodesParts) {
-    this.#parts = parts;
-    this.#stopFollowing = parts.rows.onChange(() => this.#follow());
+  constructor(deps: NodesDeps) {
+    this.#deps = deps;
+    this.#stopFollowing = deps.rows.onChange(() => this.#follow());
     this.#follow();
   }
 
@@ -61,7 +61,7 @@ export class Nodes {
 
   /** `no_node` while the node is in maintenance. */
   refuseWrites(nodeId: string): void {
-    if (this.#parts.rows.get(maintenancePrefix + nodeId) === undefined) return;
+    if (this.#deps.rows.get(maintenancePrefix + nodeId) === undefined) return;
     throw new CairnError('no_node', 'the node is in maintenance and takes nothing new');
   }
 
@@ -74,7 +74,7 @@ export class Nodes {
   /** Adds a node, or says anew what a node of that name is; what operators have ordered for it stays. */
   async register(node: NodeDescription): Promise<void> {
     checkDescription(node);
-    const since = this.#parts.clock.now();
+    const since = this.#deps.clock.now();
     await this.#change(node.nodeId, (row) => ({
       ...node,
       isOnline: true,
@@ -86,7 +86,7 @@ export class Nodes {
   /** Forgets a node. `not_found` when there is none of that name. */
   async remove(nodeId: string): Promise<void> {
     this.#found(nodeId);
-    await this.#parts.kv.txn(forgetNodeTxn(nodeId));
+    await this.#deps.kv.txn(forgetNodeTxn(nodeId));
     await this.#until(() => this.find(nodeId) === undefined);
   }
 
@@ -97,7 +97,7 @@ export class Nodes {
     const operation: Operation = isWanted
       ? { kind: 'put', key, value: new Uint8Array(0) }
       : { kind: 'delete', range: { start: key } };
-    await this.#parts.kv.txn({ success: [operation] });
+    await this.#deps.kv.txn({ success: [operation] });
     await this.#until(() => (this.find(nodeId)?.state === 'maintenance') === isWanted);
     return this.#found(nodeId);
   }
@@ -110,7 +110,7 @@ export class Nodes {
 
   /** Does nothing when the node is gone, has changed at this moment, or a compare does not hold. */
   async setOnline(nodeId: string, isOnline: boolean, compares: readonly Compare[] = []): Promise<void> {
-    const since = this.#parts.clock.now();
+    const since = this.#deps.clock.now();
     await this.#put(nodeId, (row) => row && (row.isOnline === isOnline ? row : { ...row, isOnline, since }), compares);
   }
 
@@ -133,7 +133,7 @@ export class Nodes {
 
   /** `next` is as in `#put`. `not_found` when it gives undefined. */
   async #change(nodeId: string, next: (row: NodeRow | undefined) => NodeRow | undefined): Promise<void> {
-    await untilCommitted(this.#parts, async () => {
+    await untilCommitted(this.#deps, async () => {
       const before = this.#row(nodeId);
       const outcome = await this.#put(nodeId, next);
       if (outcome === 'no node') throw noNode(nodeId);
@@ -155,7 +155,7 @@ export class Nodes {
     if (changed === undefined) return 'no node';
     if (changed === row) return 'done';
     const key = textKey(nodesPrefix + nodeId);
-    const { succeeded } = await this.#parts.kv.txn({
+    const { succeeded } = await this.#deps.kv.txn({
       compares: [...compares, unchanged(key, before)],
       success: [{ kind: 'put', key, value: encodeNodeRow(changed) }],
     });
@@ -165,7 +165,7 @@ export class Nodes {
   }
 
   #row(nodeId: string) {
-    return this.#parts.rows.get(nodesPrefix + nodeId);
+    return this.#deps.rows.get(nodesPrefix + nodeId);
   }
 
   #found(nodeId: string): ClusterNode {
@@ -176,13 +176,13 @@ export class Nodes {
 
   /** Waits until the followed rows show a change that was made. Gives up when they are cut off, since it was made all the same. */
   async #until(isSeen: () => boolean): Promise<void> {
-    const { rows, clock } = this.#parts;
+    const { rows, clock } = this.#deps;
     await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, limits.ownChangeMillisecondsMax);
   }
 
   #follow(): void {
-    const rows = [...this.#parts.rows.under(nodesPrefix)];
-    const maintained = new Set([...this.#parts.rows.under(maintenancePrefix)].map(({ key }) => nameIn(key)));
+    const rows = [...this.#deps.rows.under(nodesPrefix)];
+    const maintained = new Set([...this.#deps.rows.under(maintenancePrefix)].map(({ key }) => nameIn(key)));
     const source = JSON.stringify([rows.map(({ revision }) => revision), [...maintained]]);
     if (source === this.#source) return;
     this.#source = source;

@@ -19,7 +19,7 @@ export interface ChunkCondition {
   readonly mendedCopies: number;
 }
 
-export interface RecoveryParts {
+export interface RecoveryDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
   /** Reads all copies of a chunk, and makes those again that are missing or damaged. Undefined where there is one copy of each. */
   readonly mend?: ((chunk: BlobHash, signal: AbortSignal) => Promise<ChunkCondition>) | undefined;
@@ -37,19 +37,19 @@ type Task = { -readonly [Key in keyof RecoveryTask]: RecoveryTask[Key] } & {
 };
 
 export class Recovery {
-  readonly #parts: RecoveryParts;
+  readonly #deps: RecoveryDeps;
   /** In the order in which they came. */
   readonly #tasks = new Map<string, Task>();
   #running: Promise<void> | undefined;
   readonly #closing = new AbortController();
 
-  constructor(parts: RecoveryParts) {
-    this.#parts = parts;
+  constructor(deps: RecoveryDeps) {
+    this.#deps = deps;
   }
 
   /** `not_found` names the first chunk that is not here, and nothing is begun. `overloaded` when too many wait. */
   async start(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {
-    const { store, clock, random } = this.#parts;
+    const { store, clock, random } = this.#deps;
     const stats = await store.stat(chunks);
     const missing = chunks[stats.indexOf(undefined)];
     if (missing !== undefined) throw noSuchChunk(missing);
@@ -67,7 +67,7 @@ export class Recovery {
       lostChunks: [],
       startedAt: clock.now(),
     };
-    await this.#parts.onStart?.(task);
+    await this.#deps.onStart?.(task);
     this.#tasks.set(task.taskId, task);
     this.#forgetOld();
     this.#running ??= this.#run();
@@ -100,17 +100,17 @@ export class Recovery {
   async #run(): Promise<void> {
     for (let task = this.#mostUrgent(); task !== undefined; task = this.#mostUrgent()) {
       task.state = 'running';
-      this.#parts.onProgress?.(task);
+      this.#deps.onProgress?.(task);
       for (const hash of task.chunks) {
         const { isWhole, mendedCopies } = await this.#check(hash);
         if (this.#closing.signal.aborted) return;
         task.mendedCopies += mendedCopies;
         if (isWhole) task.verifiedChunks++;
         else task.lostChunks.push(hash);
-        this.#parts.onProgress?.(task);
+        this.#deps.onProgress?.(task);
       }
       task.state = 'completed';
-      this.#parts.onProgress?.(task);
+      this.#deps.onProgress?.(task);
     }
     this.#running = undefined;
   }
@@ -122,7 +122,7 @@ export class Recovery {
   }
 
   async #check(chunk: BlobHash): Promise<ChunkCondition> {
-    const { store, mend } = this.#parts;
+    const { store, mend } = this.#deps;
     const { signal } = this.#closing;
     try {
       if (mend !== undefined) return await mend(chunk, signal);

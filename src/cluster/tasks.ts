@@ -28,7 +28,7 @@ export interface ClusterTask {
 
 export type TaskReport = Omit<ClusterTask, 'changedAt' | 'nodeId'>;
 
-export interface TasksParts {
+export interface TasksDeps {
   /** This node. */
   readonly nodeId: string;
   readonly kv: Pick<KvStore, 'txn'>;
@@ -42,19 +42,19 @@ export interface TasksParts {
 export const tasksPrefix = 'cluster/tasks/';
 
 export class Tasks {
-  readonly #parts: TasksParts;
+  readonly #deps: TasksDeps;
   readonly #stopping = new AbortController();
   /** What is still to be written, by id. */
   readonly #changed = new Map<string, ClusterTask>();
   #writing: Promise<void> | undefined;
 
-  constructor(parts: TasksParts) {
-    this.#parts = parts;
+  constructor(deps: TasksDeps) {
+    this.#deps = deps;
   }
 
   /** Forgets what this node had begun before it stopped: nobody goes on with it. */
   async forgetUnfinished(): Promise<void> {
-    const { kv, rows, nodeId } = this.#parts;
+    const { kv, rows, nodeId } = this.#deps;
     const left = [...rows.under(tasksPrefix)].filter(({ value }) => {
       const task = decodeTask(value);
       return task.nodeId === nodeId && task.phase !== 'completed';
@@ -63,18 +63,18 @@ export class Tasks {
   }
 
   find(taskId: string): ClusterTask | undefined {
-    const row = this.#parts.rows.get(tasksPrefix + taskId);
+    const row = this.#deps.rows.get(tasksPrefix + taskId);
     return row && decodeTask(row.value);
   }
 
   /** Calls back after every change of any task, or of another row. Returns a function that stops that. */
   onChange(listener: () => void): () => void {
-    return this.#parts.rows.onChange(listener);
+    return this.#deps.rows.onChange(listener);
   }
 
   /** Resolves when any node can be asked for the new task. */
   async begin(task: TaskReport): Promise<void> {
-    await this.#parts.kv.txn({ success: [put(this.#now(task))] });
+    await this.#deps.kv.txn({ success: [put(this.#now(task))] });
   }
 
   /** Tells every node, soon. */
@@ -84,7 +84,7 @@ export class Tasks {
   }
 
   #now(task: TaskReport): ClusterTask {
-    const { clock, nodeId } = this.#parts;
+    const { clock, nodeId } = this.#deps;
     return { ...task, nodeId, changedAt: clock.now() };
   }
 
@@ -96,7 +96,7 @@ export class Tasks {
 
   /** Never rejects. */
   async #write(): Promise<void> {
-    const { kv, clock, onFailed } = this.#parts;
+    const { kv, clock, onFailed } = this.#deps;
     while (this.#changed.size > 0) {
       const tasks = [...this.#changed.values()].slice(0, limits.tasksWrittenAtOnceCountMax);
       for (const { taskId } of tasks) this.#changed.delete(taskId);
@@ -108,7 +108,7 @@ export class Tasks {
 
   /** Deletes of the tasks that ended first, where there are too many. */
   #forgotten(written: readonly ClusterTask[]): Operation[] {
-    const rows = [...this.#parts.rows.under(tasksPrefix)];
+    const rows = [...this.#deps.rows.under(tasksPrefix)];
     const ended = rows
       .map(({ key, value }) => ({ key, task: decodeTask(value) }))
       .filter(({ task }) => task.phase === 'completed' && !written.some(({ taskId }) => taskId === task.taskId))

@@ -6,7 +6,7 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Random } from '../base/random.js';
 
-export interface RetryParts {
+export interface RetryDeps {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -16,7 +16,7 @@ export interface RetryParts {
  * Throws `conflict` after `commitAttemptsCountMax` attempts, with waits of random length between them.
  */
 export async function untilCommitted<T>(
-  { clock, random }: RetryParts,
+  { clock, random }: RetryDeps,
   attempt: () => Promise<T | undefined>,
 ): Promise<T> {
   for (let tries = 0; tries < limits.commitAttemptsCountMax; tries++) {

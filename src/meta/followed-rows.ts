@@ -6,7 +6,7 @@ import { limits } from '../base/limits.js';
 import { keyName, prefixRange, textKey } from './keys.js';
 import type { KeyValue, KvStore } from './kv.js';
 
-export interface FollowedRowsParts {
+export interface FollowedRowsDeps {
   readonly kv: Pick<KvStore, 'range' | 'watch'>;
   readonly clock: Pick<Clock, 'after'>;
   readonly prefix: string;
@@ -15,7 +15,7 @@ export interface FollowedRowsParts {
 }
 
 export class FollowedRows {
-  readonly #parts: FollowedRowsParts;
+  readonly #deps: FollowedRowsDeps;
   readonly #stopping = new AbortController();
   /** By `keyName`. */
   #rows = new Map<string, KeyValue>();
@@ -24,13 +24,13 @@ export class FollowedRows {
   readonly #listeners = new Set<(changed?: readonly string[]) => void>();
   #following: Promise<void> | undefined;
 
-  private constructor(parts: FollowedRowsParts) {
-    this.#parts = parts;
+  private constructor(deps: FollowedRowsDeps) {
+    this.#deps = deps;
   }
 
   /** Resolves when all rows have been read. Fails as the metadata does. */
-  static async open(parts: FollowedRowsParts): Promise<FollowedRows> {
-    const rows = new FollowedRows(parts);
+  static async open(deps: FollowedRowsDeps): Promise<FollowedRows> {
+    const rows = new FollowedRows(deps);
     await rows.#readAll();
     rows.#following = rows.#follow();
     return rows;
@@ -70,7 +70,7 @@ export class FollowedRows {
   }
 
   async #readAll(): Promise<void> {
-    const { kv, prefix } = this.#parts;
+    const { kv, prefix } = this.#deps;
     const range = prefixRange(textKey(prefix));
     const rows = new Map<string, KeyValue>();
     let page = await kv.range(range);
@@ -86,7 +86,7 @@ export class FollowedRows {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, prefix, onFailed } = this.#parts;
+    const { kv, clock, prefix, onFailed } = this.#deps;
     const { signal } = this.#stopping;
     for (let isFirst = true; !signal.aborted; isFirst = false) {
       try {

@@ -56,7 +56,7 @@ const file: DataKind = {
   evictable: false,
   prefixes: ['file/'],
   incidentalPrefixes: ['file/count/'],
-  roots: (parts) => [fileRoots(parts)],
+  roots: (deps) => [fileRoots(deps)],
   list: listRows('file/name/', ({ value }) => decodeFileRow(value).name),
 };
 

@@ -9,7 +9,7 @@ import { assert } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
-import type { SharedChange, SharedParts } from '../store/cas/main-thread-store.js';
+import type { SharedChange, SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
 import type { BudgetShares, SharedNumbers } from './compose/share-with-worker.js';
@@ -28,7 +28,7 @@ import { linkedOwner } from './threads/store-proxy.js';
 export interface WorkerStart {
   readonly index: number;
   readonly config: WorkerConfig;
-  readonly shared: SharedParts;
+  readonly shared: SharedDeps;
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
   /** Path of the owner's end of the tunnel of each address. */

@@ -20,7 +20,7 @@ import { type PlainError, ThreadLink, toPlainError } from './threads/channel.js'
 import { ownHash } from './threads/local-replica-proxy.js';
 import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
 
-export interface FaceWorkersParts {
+export interface FaceWorkersDeps {
   readonly config: ServerConfig;
   readonly sharing: Sharing;
   readonly tunnels: readonly string[];
@@ -57,7 +57,7 @@ export class FaceWorkers {
   deathsCount = 0;
   /** By the monotonic clock. */
   lastDeathAt: number | undefined;
-  readonly #parts: FaceWorkersParts;
+  readonly #deps: FaceWorkersDeps;
   /** Undefined at the index of a worker that is starting. */
   readonly #workers: (RunningWorker | undefined)[];
   /** How many connections each worker has. The worker itself subtracts those that close. */
@@ -69,15 +69,15 @@ export class FaceWorkers {
   #last = 0;
   #isStopping = false;
 
-  private constructor(parts: FaceWorkersParts) {
-    this.#parts = parts;
-    this.#workers = Array.from({ length: parts.config.workers }, () => undefined);
-    this.#held = new Int32Array(new SharedArrayBuffer(4 * parts.config.workers));
+  private constructor(deps: FaceWorkersDeps) {
+    this.#deps = deps;
+    this.#workers = Array.from({ length: deps.config.workers }, () => undefined);
+    this.#held = new Int32Array(new SharedArrayBuffer(4 * deps.config.workers));
   }
 
   /** Resolves when all workers are ready to be given connections. */
-  static async start(parts: FaceWorkersParts): Promise<FaceWorkers> {
-    const workers = new FaceWorkers(parts);
+  static async start(deps: FaceWorkersDeps): Promise<FaceWorkers> {
+    const workers = new FaceWorkers(deps);
     const starts = await Promise.allSettled(workers.#workers.map((_, index) => workers.#start(index)));
     const failed = starts.find((start) => start.status === 'rejected');
     if (failed === undefined) return workers;
@@ -86,7 +86,7 @@ export class FaceWorkers {
   }
 
   async #start(index: number): Promise<void> {
-    const pipe = await openSocketPipe(this.#parts.config.data);
+    const pipe = await openSocketPipe(this.#deps.config.data);
     let started: WorkerThread | undefined;
     try {
       started = this.#spawn(index, pipe.path);
@@ -104,11 +104,11 @@ export class FaceWorkers {
   }
 
   #spawn(index: number, sockets: string): WorkerThread {
-    const { config, sharing, tunnels, logger, script = faceWorker } = this.#parts;
+    const { config, sharing, tunnels, logger, script = faceWorker } = this.#deps;
     const shared = shareWithWorker(sharing, (change) => link.tell('changed', change));
     const workerData: WorkerStart = {
       ...{ index, tunnels, sockets, config: workerConfig(config), held: this.#held },
-      ...{ shared: shared.parts, shares: shared.shares, numbers: sharing.numbers },
+      ...{ shared: shared.deps, shares: shared.shares, numbers: sharing.numbers },
     };
     const thread = new Worker(script, { workerData, name: `faces ${index + 1}` });
     let start: { resolve(): void; reject(error: Error): void };
@@ -157,13 +157,13 @@ export class FaceWorkers {
     this.#retired = this.#retired.then((retired) => sumOfCounters([retired, snapshot]));
     if (this.#isStopping) return;
     this.deathsCount++;
-    this.lastDeathAt = this.#parts.clock.monotonic();
+    this.lastDeathAt = this.#deps.clock.monotonic();
     void ended.then((error) => this.#replace(index, error));
   }
 
   /** Never rejects. */
   async #replace(index: number, death: Error): Promise<void> {
-    const { logger, clock, onFailure } = this.#parts;
+    const { logger, clock, onFailure } = this.#deps;
     logger.error({ err: death.cause, worker: index + 1 }, 'a worker has died: starting another');
     for (let failures = 0; !this.#isStopping; failures++) {
       try {

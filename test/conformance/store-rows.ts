@@ -113,10 +113,10 @@ export const shared: StoreRow = {
     const { port1, port2 } = new MessageChannel();
     let store: SharedStore | undefined;
     const link = new ThreadLink(port2, { changed: (change: SharedChange) => store?.changed(change) });
-    const { parts, owner } = (inner.store as LocalStore).share((change) => answering.tell('changed', change));
+    const { deps, owner } = (inner.store as LocalStore).share((change) => answering.tell('changed', change));
     const answering = new ThreadLink(port1, storeHandlers(owner));
     store = new SharedStore({
-      shared: parts,
+      shared: deps,
       owner: linkedOwner(link),
       fs: nodeFileSystem,
       clock: systemClock,

@@ -60,12 +60,12 @@ describeWith('with SeaweedFS and etcd', 'weed and etcd', programs, ({ etcd, weed
       const cluster = await startEtcd(etcd, 3);
       const ports = await freePorts(3);
       const flags = ['--store', 's3://cairn/chaos', '--meta', 'etcd'];
-      const parts = {
+      const deps = {
         directory,
         flags: [...flags, ...cluster.endpoints.flatMap((url) => ['--etcd', url])],
         variables: { ...bucket.variables, AWS_ENDPOINT_URL: proxy.url },
       };
-      const servers = ports.map((port, at) => cairnServer(bundledCairn, `server-${at + 1}`, { ...parts, port }));
+      const servers = ports.map((port, at) => cairnServer(bundledCairn, `server-${at + 1}`, { ...deps, port }));
       const urls = servers.map(({ url }) => url);
       const lost = new Set<string>();
       try {

@@ -25,9 +25,9 @@ function open(disk: Disk, options: Partial<LocalStoreOptions> = {}): Promise<Loc
 }
 
 function besides(owner: LocalStore, { fs }: Disk): SharedStore {
-  const { parts, owner: asked } = owner.share((change) => shared.changed(change));
+  const { deps, owner: asked } = owner.share((change) => shared.changed(change));
   const shared: SharedStore = new SharedStore({
-    ...{ shared: parts, owner: asked, fs },
+    ...{ shared: deps, owner: asked, fs },
     ...{ clock: systemClock, random: systemRandom },
   });
   return shared;

@@ -117,8 +117,8 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     await rm(join(data, 'reserve'));
     await fill(4096);
     const config = serverConfig({ data, logLevel: 'silent' });
-    const parts = { config, logger: createLogger('silent'), clock: systemClock, random: systemRandom };
-    const opened = await openStores({ ...parts, setReadOnly: () => {} });
+    const deps = { config, logger: createLogger('silent'), clock: systemClock, random: systemRandom };
+    const opened = await openStores({ ...deps, setReadOnly: () => {} });
     [store, kv] = [opened.store as LocalStore, opened.metadata.kv as LevelKv];
     await expectAnswered();
     await remove([...stored.keys()].slice(0, 3));

@@ -164,7 +164,7 @@ describe('a large blob that is opened in another thread', () => {
     await store.list({ limit: 1 });
     const before = disk.fs.openPaths();
     let asked = 0;
-    const { parts, owner } = store.share((change) => shared.changed(change));
+    const { deps, owner } = store.share((change) => shared.changed(change));
     const find = (hashes: readonly BlobHash[]) =>
       new Promise<(BlobRow | undefined)[]>((resolve, reject) => {
         owner.find(hashes).then((rows) => {
@@ -173,7 +173,7 @@ describe('a large blob that is opened in another thread', () => {
         }, reject);
       });
     const shared: SharedStore = new SharedStore({
-      shared: parts,
+      shared: deps,
       owner: { ...owner, find },
       fs: disk.fs,
       clock: systemClock,

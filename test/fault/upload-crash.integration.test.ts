@@ -47,7 +47,7 @@ interface Running {
 async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, setting: Setting): Promise<Running> {
   const machine = await Machine.start(disk, 'disk', random);
   const kv = new LevelKv(await KvState.open(rowsOn(disk, rows)), 'test');
-  const parts = {
+  const deps = {
     store: machine.store,
     retention: withoutDeletions(kv),
     kv,
@@ -59,7 +59,7 @@ async function start(disk: Disk, rows: MemoryRowDb, random: SeededRandom, settin
     isShared: () => false,
     report: () => {},
   };
-  return { machine, sessions: new UploadSessions(parts), files: new FileService(parts) };
+  return { machine, sessions: new UploadSessions(deps), files: new FileService(deps) };
 }
 
 /** What the client of a session knows. */

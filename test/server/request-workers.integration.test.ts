@@ -19,7 +19,7 @@ import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { newSharedNumbers } from '../../src/server/compose/share-with-worker.js';
 import { serverConfig } from '../../src/server/config/config.js';
-import { FaceWorkers, type FaceWorkersParts } from '../../src/server/request-workers.js';
+import { FaceWorkers, type FaceWorkersDeps } from '../../src/server/request-workers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
@@ -364,7 +364,7 @@ describe('connections', () => {
 });
 
 /** The parts of one worker over a store of its own. */
-async function withParts(body: (parts: Omit<FaceWorkersParts, 'onFailure'>) => Promise<void>): Promise<void> {
+async function withParts(body: (deps: Omit<FaceWorkersDeps, 'onFailure'>) => Promise<void>): Promise<void> {
   await withDirectory(async (data) => {
     const store = await openStoreIn(data);
     try {

@@ -58,7 +58,7 @@ const troubles: readonly Trouble[] = [
 /** The register that bursts write to. No client uses it. */
 const burstKey = 200;
 
-export interface NemesisParts {
+export interface NemesisDeps {
   readonly queue: EventQueue;
   readonly random: SeededRandom;
   readonly network: SimNetwork;
@@ -69,7 +69,7 @@ export interface NemesisParts {
 }
 
 export class Nemesis {
-  readonly #parts: NemesisParts;
+  readonly #deps: NemesisDeps;
   readonly #kinds: readonly Trouble[];
   readonly #pauseMax: number;
   #isStopped = false;
@@ -79,9 +79,9 @@ export class Nemesis {
   crashes = 0;
   wipes = 0;
 
-  constructor(parts: NemesisParts) {
-    this.#parts = parts;
-    const { random } = parts;
+  constructor(deps: NemesisDeps) {
+    this.#deps = deps;
+    const { random } = deps;
     this.#kinds = ['heal', ...troubles.filter(() => random.chance(0.5))] as const;
     this.#pauseMax = random.pick([40, 100, 300, 800]);
     this.#later();
@@ -90,7 +90,7 @@ export class Nemesis {
 
   /** Changes members all the time, whatever else happens. */
   #churn(pauseMax: number): void {
-    const { queue, random } = this.#parts;
+    const { queue, random } = this.#deps;
     queue.after(10 + random.below(pauseMax), () => {
       if (this.#isStopped) return;
       this.#changeMembers();
@@ -99,12 +99,12 @@ export class Nemesis {
   }
 
   #later(): void {
-    const { queue, random } = this.#parts;
+    const { queue, random } = this.#deps;
     queue.after(10 + random.below(this.#pauseMax), () => {
       if (this.#isStopped) return;
       const kind = random.pick(this.#kinds);
-      this.#parts.trace.line(() => `${queue.now}ms trouble: ${kind}`);
-      this.#parts.trace.note(troubles.indexOf(kind));
+      this.#deps.trace.line(() => `${queue.now}ms trouble: ${kind}`);
+      this.#deps.trace.note(troubles.indexOf(kind));
       this.#make(kind);
       this.#later();
     });
@@ -113,10 +113,10 @@ export class Nemesis {
   /** Ends all faults, and makes no more. */
   stop(): void {
     this.#isStopped = true;
-    const { network, queue } = this.#parts;
+    const { network, queue } = this.#deps;
     network.heal();
     network.faults = noFaults;
-    for (const node of this.#parts.nodes()) {
+    for (const node of this.#deps.nodes()) {
       node.pausedUntil = Math.min(node.pausedUntil, queue.now);
       node.disk.stalledUntil = Math.min(node.disk.stalledUntil, queue.now);
       node.disk.failsNext = false;
@@ -134,13 +134,13 @@ export class Nemesis {
 
   /** The node whose process sees itself as the leader of the newest term. */
   leader(): SimNode | undefined {
-    const leaders = this.#parts.nodes().filter(({ driver }) => driver?.status().role === 'leader');
+    const leaders = this.#deps.nodes().filter(({ driver }) => driver?.status().role === 'leader');
     return leaders.sort((a, b) => b.driver!.status().term - a.driver!.status().term)[0];
   }
 
   #make(kind: Trouble): void {
-    const { random, network, queue } = this.#parts;
-    const nodes = this.#parts.nodes().filter(({ isWiped }) => !isWiped);
+    const { random, network, queue } = this.#deps;
+    const nodes = this.#deps.nodes().filter(({ isWiped }) => !isWiped);
     const node = random.chance(0.4) ? (this.leader() ?? random.pick(nodes)) : random.pick(nodes);
     switch (kind) {
       case 'partition': {
@@ -216,11 +216,11 @@ export class Nemesis {
 
   /** Cuts off a leader with a slow clock, which then considers itself the leader for as long as possible. */
   #cutOffLeader(): void {
-    const { random, queue } = this.#parts;
+    const { random, queue } = this.#deps;
     const old = this.leader();
     if (old === undefined) return;
     old.tickInterval = random.pick([10, 20]);
-    for (const other of this.#parts.nodes()) {
+    for (const other of this.#deps.nodes()) {
       if (other === old) continue;
       other.tickInterval = random.pick([7, 10]);
       this.#cut(old.id, other.id, true);
@@ -234,13 +234,13 @@ export class Nemesis {
         if (!this.#isStopped && next !== undefined && next !== old) this.#burst(next, random.between(5, 15));
       });
     }
-    queue.after(isolation, () => this.#parts.network.heal());
+    queue.after(isolation, () => this.#deps.network.heal());
   }
 
   /** Cuts a node off until it may need a snapshot. Messages that are already on their way to it are lost, too. */
   #leaveBehind(node: SimNode): void {
-    const { network, queue, random } = this.#parts;
-    for (const other of this.#parts.nodes()) if (other !== node) network.cut(other.id, node.id);
+    const { network, queue, random } = this.#deps;
+    for (const other of this.#deps.nodes()) if (other !== node) network.cut(other.id, node.id);
     const isolation = 50 + random.below(500);
     for (const share of [0.1, 0.4, 0.8]) {
       queue.after(isolation * share, () => {
@@ -253,13 +253,13 @@ export class Nemesis {
 
   /** Called when a snapshot is installed, and the log does not know it yet. */
   installed(node: SimNode): void {
-    const { queue, random } = this.#parts;
+    const { queue, random } = this.#deps;
     if (!this.#isStopped && random.chance(0.25)) queue.after(random.below(4), () => this.crash(node));
   }
 
   /** Delays the messages to a node and restarts it, so that they reach another process than the one they were meant for. */
   #holdUp(node: SimNode): void {
-    const { network, queue, random } = this.#parts;
+    const { network, queue, random } = this.#deps;
     network.holdUp(node.id, queue.now + 10 + random.below(40), random.between(50, 300));
     queue.after(20 + random.below(60), () => {
       if (!this.#isStopped && node.isUp) this.crash(node, 10);
@@ -268,7 +268,7 @@ export class Nemesis {
 
   /** Makes many proposals at once to a node, so that logs differ in many entries when the leader changes. */
   #burst(node: SimNode, count: number): void {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     node.call((driver) => {
       for (let at = 0; at < count; at++) {
         const command = { kind: 'write', key: burstKey, from: 0, to: random.below(2 ** 31) } as const;
@@ -278,7 +278,7 @@ export class Nemesis {
   }
 
   #cut(a: number, b: number, both: boolean): void {
-    const { network, random } = this.#parts;
+    const { network, random } = this.#deps;
     const out = random.chance(0.5);
     if (both || out) network.cut(a, b);
     if (both || !out) network.cut(b, a);
@@ -289,7 +289,7 @@ export class Nemesis {
     if (!node.isUp) return;
     this.crashes++;
     node.crash();
-    const { queue, random } = this.#parts;
+    const { queue, random } = this.#deps;
     queue.after(1 + random.below(restartMax ?? random.pick([20, 300, 1500])), () => {
       if (!node.isUp && !node.isWiped) node.start();
     });
@@ -306,7 +306,7 @@ export class Nemesis {
   }
 
   #changeMembers(): void {
-    const { random } = this.#parts;
+    const { random } = this.#deps;
     const leader = this.leader();
     if (leader === undefined) return;
     const { configuration } = leader.driver!.status().group;
@@ -316,7 +316,7 @@ export class Nemesis {
       return;
     }
     const { voters, learners } = configuration;
-    const spare = this.#parts
+    const spare = this.#deps
       .nodes()
       .filter(({ id, isWiped }) => !isWiped && !membersOf(configuration).includes(id))
       .map(({ id }) => id);
@@ -333,10 +333,10 @@ export class Nemesis {
   }
 
   #replace(id: number): void {
-    const { random } = this.#parts;
-    const nodes = this.#parts.nodes();
+    const { random } = this.#deps;
+    const nodes = this.#deps.nodes();
     const members = membersOf(this.leader()!.driver!.status().group.configuration);
-    const spare = nodes.find((node) => !node.isWiped && !members.includes(node.id)) ?? this.#parts.addNode();
+    const spare = nodes.find((node) => !node.isWiped && !members.includes(node.id)) ?? this.#deps.addNode();
     const changes: MemberChange[] = [{ id, type: 'remove' }];
     if (random.chance(0.8)) changes.push({ id: spare.id, type: random.pick(['voter', 'learner'] as const) });
     this.#propose(changes);
@@ -350,17 +350,17 @@ export class Nemesis {
     const { configuration } = group;
     const isLast = isVoter(configuration, node.id) && configuration.voters.length < 3;
     if (isLast || isJoint(configuration) || this.#isChangeUnderWay(group)) return;
-    if (this.#parts.nodes().some(({ id, isWiped }) => isWiped && membersOf(configuration).includes(id))) return;
+    if (this.#deps.nodes().some(({ id, isWiped }) => isWiped && membersOf(configuration).includes(id))) return;
     this.wipes++;
-    this.#parts.trace.line(() => `wiped ${node.id} of ${JSON.stringify(leader.driver!.status().group)}`);
+    this.#deps.trace.line(() => `wiped ${node.id} of ${JSON.stringify(leader.driver!.status().group)}`);
     node.crash();
-    if (this.#parts.reusesIds) {
+    if (this.#deps.reusesIds) {
       node.forgetAll();
       node.start();
       return;
     }
     node.isWiped = true;
-    const { queue, random } = this.#parts;
+    const { queue, random } = this.#deps;
     const replace = () => {
       const now = this.leader()?.driver?.status().group.configuration;
       if (this.#isStopped || (now !== undefined && !membersOf(now).includes(node.id))) return;
@@ -381,6 +381,6 @@ export class Nemesis {
   }
 
   #node(id: number): SimNode | undefined {
-    return this.#parts.nodes().find((node) => node.id === id);
+    return this.#deps.nodes().find((node) => node.id === id);
   }
 }

@@ -2,7 +2,7 @@
 // on them. What a stopped process was about to do never happens; what a paused one was about to do happens later.
 
 import type { CairnError } from '../../src/base/errors.js';
-import type { RaftDriverParts, RaftStorage } from '../../src/lib/raft/driver-deps.js';
+import type { RaftDriverDeps, RaftStorage } from '../../src/lib/raft/driver-deps.js';
 import type { GroupState } from '../../src/lib/raft/entry.js';
 import type { Message, SnapshotOffer } from '../../src/lib/raft/message.js';
 import type { RaftLimits } from '../../src/lib/raft/raft-options.js';
@@ -100,7 +100,7 @@ export class SimNode {
     const recovered = implementation.recoverRaft(this.disk.durable, this.machine.durable.group);
     const { hardState, log } = recovered.start;
     checks.restarts(this, hardState.term, log.commit);
-    const parts: RaftDriverParts<boolean, AppliedState> = {
+    const deps: RaftDriverDeps<boolean, AppliedState> = {
       options: {
         id: this.id,
         electionTicks,
@@ -146,7 +146,7 @@ export class SimNode {
       },
       onFailed: () => this.#world.onFailed(this),
     };
-    this.driver = new implementation.RaftDriver(parts, recovered);
+    this.driver = new implementation.RaftDriver(deps, recovered);
     this.#scheduleTick(process);
     this.#world.observe(this);
   }

@@ -45,7 +45,7 @@ export const newLedger = (): Ledger => ({
   slow: [],
 });
 
-export interface LoadParts {
+export interface LoadDeps {
   /** The addresses of all servers. */
   readonly urls: readonly string[];
   /** For the sources of trees. */
@@ -62,21 +62,21 @@ export const sha256Of = (bytes: Uint8Array) => createHash('sha256').update(bytes
 
 export class ClusterLoad {
   readonly ledger = newLedger();
-  readonly #parts: LoadParts;
+  readonly #deps: LoadDeps;
   readonly #began = Date.now();
   readonly #ending = new AbortController();
   readonly #clients: Promise<void>[];
 
-  constructor(parts: LoadParts) {
-    this.#parts = parts;
-    const { urls } = parts;
+  constructor(deps: LoadDeps) {
+    this.#deps = deps;
+    const { urls } = deps;
     // Each begins with another server.
     const from = (at: number) => urls.map((_, i) => urls[(at + i) % urls.length]!);
     this.#clients = [
       ...urls.map((_, at) => this.#run(at, (random) => this.#storeBlobs(connect(from(at)), random))),
       ...urls.map((_, at) => {
         const files = new FileClient({ addresses: from(at) });
-        return this.#run(urls.length + at, (random) => this.#storeFiles(files, `client-${parts.seed}-${at}`, random));
+        return this.#run(urls.length + at, (random) => this.#storeFiles(files, `client-${deps.seed}-${at}`, random));
       }),
       this.#run(2 * urls.length, (random) => this.#storeTrees(random)),
     ];
@@ -89,7 +89,7 @@ export class ClusterLoad {
   }
 
   async #run(client: number, work: (random: SeededRandom) => Promise<void>): Promise<void> {
-    await work(seededRandom(this.#parts.seed + client));
+    await work(seededRandom(this.#deps.seed + client));
   }
 
   #stored(bytes: Uint8Array): Stored {
@@ -167,7 +167,7 @@ export class ClusterLoad {
   }
 
   async #storeTrees(random: SeededRandom): Promise<void> {
-    const { directory, urls, seed, isUp } = this.#parts;
+    const { directory, urls, seed, isUp } = this.#deps;
     const source = join(directory, `source-${seed}`);
     const checksums = new Map<string, string>();
     for (let version = 1; !this.#ending.signal.aborted; version++) {

@@ -4,7 +4,7 @@ import { type Host, losePackets } from './own-network.js';
 import type { RaftProcesses } from './raft-processes.js';
 import type { SmallDisk } from './small-disk.js';
 
-export interface TroubleParts {
+export interface TroubleDeps {
   readonly group: RaftProcesses;
   /** Those that the servers run on; empty when they all run here, where connections cannot be cut. */
   readonly hosts: readonly Host[];
@@ -22,7 +22,7 @@ export interface Trouble {
   begin(name: string): Promise<() => unknown>;
 }
 
-export function clusterTroubles({ group, hosts, disks, settled }: TroubleParts): readonly Trouble[] {
+export function clusterTroubles({ group, hosts, disks, settled }: TroubleDeps): readonly Trouble[] {
   const cut = (what: string, ways: { readonly from: boolean; readonly to: boolean }): Trouble => ({
     what,
     async begin(name) {

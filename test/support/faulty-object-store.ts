@@ -27,7 +27,7 @@ export interface ObjectFaults {
   readonly repeated: number;
 }
 
-export interface FaultyObjectStoreParts {
+export interface FaultyObjectStoreDeps {
   readonly inner: ObjectStore;
   readonly random: SeededRandom;
   readonly clock: Pick<Clock, 'after'>;
@@ -36,54 +36,54 @@ export interface FaultyObjectStoreParts {
 }
 
 export class FaultyObjectStore implements ObjectStore {
-  readonly #parts: FaultyObjectStoreParts;
+  readonly #deps: FaultyObjectStoreDeps;
 
-  constructor(parts: FaultyObjectStoreParts) {
-    this.#parts = parts;
+  constructor(deps: FaultyObjectStoreDeps) {
+    this.#deps = deps;
   }
 
   put(name: string, pieces: readonly Uint8Array[], options?: ObjectCallOptions): Promise<void> {
     // The caller may use its memory again, while the request still is on its way.
     const sent = pieces.map((piece) => new Uint8Array(piece));
-    return this.#change(() => this.#parts.inner.put(name, sent), options);
+    return this.#change(() => this.#deps.inner.put(name, sent), options);
   }
 
   async putLarge(name: string, sizeBytes: number, read: ReadPart, options?: ObjectCallOptions): Promise<void> {
     const sent: Uint8Array[] = [];
     for await (const piece of read(0, sizeBytes)) sent.push(new Uint8Array(piece));
-    return this.#change(() => this.#parts.inner.put(name, sent), options);
+    return this.#change(() => this.#deps.inner.put(name, sent), options);
   }
 
   async get(name: string, range?: ByteRange, options?: ObjectCallOptions): Promise<Uint8Array | undefined> {
     await this.#passTime();
     this.#mayRefuse();
-    const bytes = await this.#parts.inner.get(name, range, options);
+    const bytes = await this.#deps.inner.get(name, range, options);
     await this.#passTime();
     return bytes;
   }
 
   async *list(prefix: string): AsyncGenerator<StoredObject> {
     await this.#passTime();
-    for await (const object of this.#parts.inner.list(prefix)) {
+    for await (const object of this.#deps.inner.list(prefix)) {
       this.#mayRefuse();
       yield object;
     }
   }
 
   delete(names: readonly string[]): Promise<void> {
-    return this.#change(() => this.#parts.inner.delete(names));
+    return this.#change(() => this.#deps.inner.delete(names));
   }
 
   deleteUnfinished(...call: Parameters<ObjectStore['deleteUnfinished']>): Promise<void> {
-    return this.#change(() => this.#parts.inner.deleteUnfinished(...call));
+    return this.#change(() => this.#deps.inner.deleteUnfinished(...call));
   }
 
   close(): Promise<void> {
-    return this.#parts.inner.close();
+    return this.#deps.inner.close();
   }
 
   async #change(change: () => Promise<void>, options: ObjectCallOptions = {}): Promise<void> {
-    const { random, faults } = this.#parts;
+    const { random, faults } = this.#deps;
     await this.#passTime(options.signal);
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled');
     this.#mayRefuse();
@@ -98,17 +98,17 @@ export class FaultyObjectStore implements ObjectStore {
   }
 
   #later(change: () => Promise<void>): void {
-    const { random, clock, faults } = this.#parts;
+    const { random, clock, faults } = this.#deps;
     // By then the store may be closed.
     clock.after(random.between(0, faults.lateMilliseconds), () => void change().catch(() => {}));
   }
 
   #mayRefuse(): void {
-    if (this.#parts.random.chance(this.#parts.faults.refused)) throw new CairnError('unavailable', 'refused');
+    if (this.#deps.random.chance(this.#deps.faults.refused)) throw new CairnError('unavailable', 'refused');
   }
 
   #passTime(signal?: AbortSignal): Promise<void> {
-    const { random, clock, faults } = this.#parts;
+    const { random, clock, faults } = this.#deps;
     const most = random.chance(faults.slow) ? faults.slowMilliseconds : faults.usualMilliseconds;
     return sleep(clock, random.between(0, most), signal);
   }

@@ -6,14 +6,14 @@ import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
-import { FileService, type FileServiceParts } from '../../src/names/file/file-service.js';
+import { FileService, type FileServiceDeps } from '../../src/names/file/file-service.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { withDirectory } from './local-store.js';
 import { withoutDeletions } from './without-deletions.js';
 
 export interface ServedFiles {
   readonly files: FileService;
-  readonly parts: FileServiceParts;
+  readonly deps: FileServiceDeps;
   readonly store: BlobStore;
 }
 
@@ -23,13 +23,13 @@ const chunking = { kind: 'fastcdc', averageBytes: 1024 } as const;
 /** Runs `body` with a service. The directory of its metadata is removed afterwards. */
 export function withFiles<T>(
   body: (served: ServedFiles) => Promise<T>,
-  changes: Partial<FileServiceParts> = {},
+  changes: Partial<FileServiceDeps> = {},
 ): Promise<T> {
   return withDirectory(async (directory) => {
     const kv = await LevelKv.open({ directory: join(directory, 'meta'), nodeId: 'test' });
     const store = changes.store ?? new MemoryStore();
     const budget = new ByteBudget(64 << 20);
-    const parts = {
+    const deps = {
       kv,
       retention: withoutDeletions(changes.kv ?? kv),
       clock: systemClock,
@@ -40,7 +40,7 @@ export function withFiles<T>(
       store,
     };
     try {
-      return await body({ files: new FileService(parts), parts, store });
+      return await body({ files: new FileService(deps), deps, store });
     } finally {
       await kv.close();
     }

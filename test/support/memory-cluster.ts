@@ -17,7 +17,7 @@ import type { Placement } from '../../src/store/replicated/placement/placement.j
 import { BehindRows, behindPrefix, missedOfKey } from '../../src/store/replicated/placement/stale-marks.js';
 import { NodeStores } from '../../src/store/replicated/quorum/node-stores.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
-import type { MoveParts } from '../../src/store/replicated/repair/backfill.js';
+import type { MoveDeps } from '../../src/store/replicated/repair/backfill.js';
 import { OwnStore } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { seededRandom } from './random.js';
@@ -95,8 +95,8 @@ export class MemoryCluster {
   /** What this node fills and leaves groups with. */
   movePartsAt(
     self: string,
-    known: Partial<Pick<MoveParts, 'isExpected' | 'hasOldBlobs' | 'writesSettled'>> = {},
-  ): MoveParts {
+    known: Partial<Pick<MoveDeps, 'isExpected' | 'hasOldBlobs' | 'writesSettled'>> = {},
+  ): MoveDeps {
     const map = this.mapAt(self);
     return {
       ...{ map, behind: this.behind, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },

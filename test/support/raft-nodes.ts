@@ -5,7 +5,7 @@ import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
 import { RaftKv } from '../../src/meta/raft/raft-kv.js';
-import { RaftNode, type RaftNodeOptions, type RaftNodeParts } from '../../src/meta/raft/raft-node.js';
+import { RaftNode, type RaftNodeDeps, type RaftNodeOptions } from '../../src/meta/raft/raft-node.js';
 import { freePorts } from './free-ports.js';
 
 export interface StartedNode {
@@ -24,7 +24,7 @@ export async function startNode(
   directory: string,
   options: NodeOptions,
   metadata?: string,
-  logger: RaftNodeParts['logger'] = silent,
+  logger: RaftNodeDeps['logger'] = silent,
 ): Promise<StartedNode> {
   const node = await RaftNode.open({
     options: { founders: [], join: [], votes: true, tls: undefined, ...options },

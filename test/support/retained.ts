@@ -17,25 +17,25 @@ import { NumberedFiles } from '../../src/names/block/numbered-files.js';
 import { FileService } from '../../src/names/file/file-service.js';
 import { UploadSessions } from '../../src/names/file/session/upload-sessions.js';
 import { Pins } from '../../src/names/pin/pins.js';
-import { LiveStreams, type LiveStreamsParts } from '../../src/names/stream/live-streams.js';
+import { LiveStreams, type LiveStreamsDeps } from '../../src/names/stream/live-streams.js';
 import { streamKeys } from '../../src/names/stream/stream-rows.js';
 import { TreeNames } from '../../src/names/tree/tree-names.js';
 import { dataKinds } from '../../src/server/data-kinds.js';
 import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
-import { Collector, type CollectorParts } from '../../src/store/gc/collector.js';
+import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
 import { PartHolds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
 import { type KnownMetadata, type KnownMetadataPlace, MetadataWitness } from '../../src/store/gc/known-metadata.js';
 import { PromisingStore } from '../../src/store/gc/leasing-store.js';
 import { NeededBlobs } from '../../src/store/gc/reachability.js';
-import { RetainingStore, type RetainingStoreParts } from '../../src/store/gc/retaining-store.js';
+import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
 
 /** Chunks are small, so that small files have many. */
 const smallChunks = { kind: 'fastcdc', averageBytes: 1024 } as const;
 
-export interface RetainedParts<Plain extends BlobStore>
-  extends Partial<Pick<CollectorParts, 'onCollected' | 'onFailed'>> {
+export interface RetainedDeps<Plain extends BlobStore>
+  extends Partial<Pick<CollectorDeps, 'onCollected' | 'onFailed'>> {
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   readonly chunking?: Chunking | undefined;
@@ -49,11 +49,11 @@ export interface RetainedParts<Plain extends BlobStore>
   /** Kinds of roots that are forgotten. */
   readonly forgets?: 'trees' | undefined;
   /** Changes how it is found out what is needed; by default it does not. */
-  readonly adaptNeeded?: ((needed: NeededBlobs) => RetainingStoreParts['needed']) | undefined;
+  readonly adaptNeeded?: ((needed: NeededBlobs) => RetainingStoreDeps['needed']) | undefined;
 }
 
-export function openRetained(parts: Partial<RetainedParts<MemoryStore>> = {}) {
-  return openRetainedOver({ plain: new MemoryStore(), ...parts });
+export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
+  return openRetainedOver({ plain: new MemoryStore(), ...deps });
 }
 
 /** Remembers in memory. */
@@ -83,7 +83,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   forgets,
   adaptNeeded = (needed) => needed,
   ...told
-}: RetainedParts<Plain>) {
+}: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
   const needed = new NeededBlobs({ kv, clock, kinds });
@@ -103,19 +103,19 @@ export async function openRetainedOver<Plain extends BlobStore>({
     ...told,
   });
   const budget = new ByteBudget(64 << 20);
-  const parts = { store, retention: store, kv, clock, random, chunking, budget };
+  const deps = { store, retention: store, kv, clock, random, chunking, budget };
   return {
     ...{ plain, kv, store, collector, holds, place },
     usage: new UsageMeter({ kv, store: plain, kinds }),
-    files: new FileService(parts),
-    uploads: new UploadSessions({ ...parts, staging: new MemoryStaging(), isShared: () => false, report: () => {} }),
-    names: new TreeNames(parts),
-    numbered: new NumberedFiles(parts),
-    pins: new Pins(parts),
+    files: new FileService(deps),
+    uploads: new UploadSessions({ ...deps, staging: new MemoryStaging(), isShared: () => false, report: () => {} }),
+    names: new TreeNames(deps),
+    numbered: new NumberedFiles(deps),
+    pins: new Pins(deps),
     /** The live streams of one of the nodes that share all this. The caller closes them. */
-    async streamsOf(nodeId: string, special: Partial<LiveStreamsParts> = {}): Promise<LiveStreams> {
+    async streamsOf(nodeId: string, special: Partial<LiveStreamsDeps> = {}): Promise<LiveStreams> {
       const streams = new LiveStreams({
-        ...{ ...parts, nodeId, standsInFor: () => false, diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }) },
+        ...{ ...deps, nodeId, standsInFor: () => false, diskSpace: async () => ({ totalBytes: 0, freeBytes: 0 }) },
         rows: await FollowedRows.open({ kv, clock, prefix: streamKeys.tailsPrefix, onFailed: () => {} }),
         announce: (change, key) => ({ kind: 'put', key: textKey('announced'), value: Buffer.from(`${change} ${key}`) }),
         onFailed: () => {},

@@ -52,7 +52,7 @@ export interface NewAccount {
   readonly email: string;
 }
 
-export interface AccountBookParts {
+export interface AccountBookDeps {
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
@@ -61,30 +61,30 @@ export interface AccountBookParts {
 }
 
 export class AccountBook {
-  readonly #parts: AccountBookParts;
+  readonly #deps: AccountBookDeps;
 
-  constructor(parts: AccountBookParts) {
-    this.#parts = parts;
+  constructor(deps: AccountBookDeps) {
+    this.#deps = deps;
   }
 
   async isEmpty(): Promise<boolean> {
-    const { items } = await this.#parts.kv.range(prefixRange(accountPrefix), { limit: 1, keysOnly: true });
+    const { items } = await this.#deps.kv.range(prefixRange(accountPrefix), { limit: 1, keysOnly: true });
     return items.length === 0;
   }
 
   async get(name: string): Promise<Account | undefined> {
-    const item = isAccountName(name) ? await this.#parts.kv.get(accountKey(name)) : undefined;
+    const item = isAccountName(name) ? await this.#deps.kv.get(accountKey(name)) : undefined;
     return item && toAccount(item);
   }
 
   /** In order of names. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<Account[]> {
     const range = { limit, ...(after !== undefined && { after: accountKey(after) }) };
-    return (await this.#parts.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
+    return (await this.#deps.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
   }
 
   count(): Promise<number> {
-    return this.#parts.kv.count(prefixRange(accountPrefix));
+    return this.#deps.kv.count(prefixRange(accountPrefix));
   }
 
   /**
@@ -105,7 +105,7 @@ export class AccountBook {
     }
     if (count >= limits.accountsCountMax)
       throw new CairnError('no_space', `there are ${count} accounts, and no room for more`);
-    const createdAt = this.#parts.clock.now();
+    const createdAt = this.#deps.clock.now();
     const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt };
     const whole = passwordHash === undefined ? record : { ...record, passwordHash };
     const key = accountKey(name);
@@ -138,7 +138,7 @@ export class AccountBook {
       });
       return succeeded;
     });
-    await endDescendants(this.#parts, name);
+    await endDescendants(this.#deps, name);
   }
 
   /**
@@ -179,7 +179,7 @@ export class AccountBook {
     for (const token of (await this.tokens(name)).filter(isSavedLogin)) {
       await this.#change(name, { success: deletionOf(name, token) });
     }
-    await endDescendants(this.#parts, name);
+    await endDescendants(this.#deps, name);
   }
 
   /**
@@ -190,13 +190,13 @@ export class AccountBook {
     if (label.length > limits.tokenLabelCharactersMax)
       throw new CairnError('invalid_argument', 'the label is too long');
     const { item } = await this.#required(name);
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     const earlier = await this.tokens(name);
     const expired = earlier.filter((token) => token.expiresAt !== undefined && token.expiresAt <= now);
     if (earlier.length - expired.length >= limits.tokensPerAccountCountMax) {
       throw new CairnError('no_space', `${name} has ${limits.tokensPerAccountCountMax} tokens: revoke some first`);
     }
-    const id = uniqueName(this.#parts.random);
+    const id = uniqueName(this.#deps.random);
     const record = { version: 1 as const, label, operations: [...operations], createdAt: now, ...origin };
     const { parent } = origin;
     const whole = expiresAt === undefined ? record : { ...record, expiresAt };
@@ -214,14 +214,14 @@ export class AccountBook {
   }
 
   async token(name: string, id: string): Promise<LastingToken | undefined> {
-    const item = await this.#parts.kv.get(tokenKey(name, id));
+    const item = await this.#deps.kv.get(tokenKey(name, id));
     return item && { ...decodeRecord(tokenRecord, item.value), id };
   }
 
   /** All tokens of an account, those that have expired included. */
   async tokens(name: string): Promise<LastingToken[]> {
     const prefix = tokenKey(name);
-    const { items } = await this.#parts.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
+    const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
@@ -230,16 +230,16 @@ export class AccountBook {
     const token = await this.token(name, id);
     if (token !== undefined) await this.#change(name, { success: deletionOf(name, token) });
     // Also without a record: an earlier revocation may have been interrupted.
-    await endDescendants(this.#parts, { name, kind: 'token', id });
+    await endDescendants(this.#deps, { name, kind: 'token', id });
     if (token === undefined) throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
   }
 
   async #change(name: string, txn: Txn) {
     try {
-      return await this.#parts.kv.txn(txn);
+      return await this.#deps.kv.txn(txn);
     } finally {
       // Also after a failure: the transaction may have been committed all the same.
-      this.#parts.onChange(name);
+      this.#deps.onChange(name);
     }
   }
 

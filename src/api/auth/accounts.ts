@@ -20,7 +20,7 @@ import { endDescendants } from './revoke-descendants.js';
 import { SignedTokens } from './signed-tokens.js';
 import { openSigningKeys, rotateSigningKey } from './signing-keys.js';
 
-export interface AccountsParts {
+export interface AccountsDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
@@ -50,14 +50,14 @@ export interface Accounts {
 }
 
 /** Makes the signing key when there is none. Fails as the metadata does. */
-export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
-  const { kv, clock, random, logger, passwordCost } = parts;
-  const readKeys = () => openSigningKeys(parts);
+export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
+  const { kv, clock, random, logger, passwordCost } = deps;
+  const readKeys = () => openSigningKeys(deps);
   await readKeys();
   const signed = new SignedTokens({ keys: readKeys, clock });
   let exist = false;
   const note = (found: boolean) => {
-    if (found && !exist) parts.onExist?.();
+    if (found && !exist) deps.onExist?.();
     exist ||= found;
   };
   const onChange = (name: string) => authenticator.forget(name);
@@ -83,7 +83,7 @@ export async function openAccounts(parts: AccountsParts): Promise<Accounts> {
     const keys = await readKeys();
     if (isFollowing) signed.use(keys);
     authenticator.forgetAll();
-    parts.onKeysRead?.();
+    deps.onKeysRead?.();
   };
   // Covers the ends that no caller follows up: a crash, a server of an older release, a login that ends by itself.
   let sweeping = Promise.resolve();

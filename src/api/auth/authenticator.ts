@@ -14,7 +14,7 @@ import type { CheckPassword } from './password-check.js';
 import { operationsOf, type Principal, type Session } from './principal.js';
 import type { SignedTokens } from './signed-tokens.js';
 
-export interface AuthenticatorParts {
+export interface AuthenticatorDeps {
   readonly book: AccountBook;
   readonly logins: LoginBook;
   readonly signed: SignedTokens;
@@ -30,7 +30,7 @@ interface Known {
 }
 
 export class Authenticator {
-  readonly #parts: AuthenticatorParts;
+  readonly #deps: AuthenticatorDeps;
   readonly #secret: Uint8Array;
   /** By the hash of the credentials; the longest known first. */
   readonly #known = new Map<string, Known>();
@@ -39,9 +39,9 @@ export class Authenticator {
   /** How many changes there were so far: a principal that was read before a change is not remembered after it. */
   #changes = 0;
 
-  constructor(parts: AuthenticatorParts) {
-    this.#parts = parts;
-    this.#secret = parts.random.bytes(32);
+  constructor(deps: AuthenticatorDeps) {
+    this.#deps = deps;
+    this.#secret = deps.random.bytes(32);
   }
 
   /** Answers at once where it can. `unauthenticated` for credentials that are missing or not good. */
@@ -50,7 +50,7 @@ export class Authenticator {
     if (presented === undefined) throw new CairnError('unauthenticated', 'this server asks for credentials');
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
     const known = this.#known.get(key);
-    if (known !== undefined && known.until > this.#parts.clock.now()) return known.principal;
+    if (known !== undefined && known.until > this.#deps.clock.now()) return known.principal;
     const underWay = this.#underWay.get(key) ?? this.#find(key, caller);
     this.#underWay.set(key, underWay);
     return underWay;
@@ -98,9 +98,9 @@ export class Authenticator {
   }
 
   async #lookUp({ authorization, address, certificateName }: Caller): Promise<Known> {
-    const soon = this.#parts.clock.now() + limits.credentialsRememberedMilliseconds;
+    const soon = this.#deps.clock.now() + limits.credentialsRememberedMilliseconds;
     if (authorization === undefined) {
-      const account = await this.#parts.book.get(certificateName ?? '');
+      const account = await this.#deps.book.get(certificateName ?? '');
       if (account === undefined) {
         throw new CairnError('unauthenticated', 'the client certificate names no account of this server');
       }
@@ -108,20 +108,20 @@ export class Authenticator {
     }
     const credentials = parseAuthorization(authorization);
     if (credentials.scheme === 'bearer') return this.#lookUpToken(credentials.token, soon);
-    const account = await this.#parts.checkPassword(credentials.name, credentials.password, address);
+    const account = await this.#deps.checkPassword(credentials.name, credentials.password, address);
     return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
   }
 
   async #lookUpToken(text: string, soon: number): Promise<Known> {
-    const { kind, name, id, expiresAt } = await this.#parts.signed.verify(text, ['access', 'token']);
+    const { kind, name, id, expiresAt } = await this.#deps.signed.verify(text, ['access', 'token']);
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
-    if (ends <= this.#parts.clock.now()) throw ended();
+    if (ends <= this.#deps.clock.now()) throw ended();
     return { principal, until: Math.min(soon, ends) };
   }
 
   async #lookUpSession(name: string, session: Session): Promise<Known> {
-    const { book, logins, clock } = this.#parts;
+    const { book, logins, clock } = this.#deps;
     const [account, login, token] = await Promise.all([
       book.get(name),
       session.kind === 'login' ? logins.get(name, session.id) : undefined,
@@ -139,7 +139,7 @@ export class Authenticator {
    */
   async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
     if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
-    const account = await this.#parts.book.get(name);
+    const account = await this.#deps.book.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
     if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);
     throw new CairnError('unauthenticated', 'the account was removed, or has another password');

@@ -28,14 +28,14 @@ export const openGate: Gate = {
   watch: () => () => {},
 };
 
-export interface GateParts {
+export interface GateDeps {
   readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Whether there are accounts now. */
   readonly isClosed: () => boolean;
 }
 
-export function createGate({ authenticator, clock, isClosed }: GateParts): Gate {
+export function createGate({ authenticator, clock, isClosed }: GateDeps): Gate {
   const readmit: Readmit = async (principal, need) => {
     if (isClosed()) authorize(await authenticator.reauthenticate(principal), need);
   };

@@ -16,7 +16,7 @@ export interface Login extends Omit<LoginRecord, 'version'> {
   readonly id: string;
 }
 
-export interface LoginBookParts {
+export interface LoginBookDeps {
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
@@ -25,10 +25,10 @@ export interface LoginBookParts {
 }
 
 export class LoginBook {
-  readonly #parts: LoginBookParts;
+  readonly #deps: LoginBookDeps;
 
-  constructor(parts: LoginBookParts) {
-    this.#parts = parts;
+  constructor(deps: LoginBookDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -36,7 +36,7 @@ export class LoginBook {
    * and deletes those that have expired.
    */
   async begin(account: Account): Promise<Login> {
-    const { kv, clock, random } = this.#parts;
+    const { kv, clock, random } = this.#deps;
     const now = clock.now();
     const id = uniqueName(random);
     const record = { version: 1, turn: 0, createdAt: now, expiresAt: now + lifeMilliseconds } as const;
@@ -48,21 +48,21 @@ export class LoginBook {
         ...gone.map((login) => ({ kind: 'delete', range: { start: loginKey(account.name, login.id) } }) as const),
       ],
     });
-    if (gone.length > 0) this.#parts.onChange(account.name);
+    if (gone.length > 0) this.#deps.onChange(account.name);
     if (!succeeded) throw new CairnError('conflict', `the account ${account.name} was changed meanwhile`);
     return { ...record, id };
   }
 
   /** Undefined when the login has ended. */
   async get(name: string, id: string): Promise<Login | undefined> {
-    const item = await this.#parts.kv.get(loginKey(name, id));
+    const item = await this.#deps.kv.get(loginKey(name, id));
     const login = item && decodeRecord(loginRecord, item.value);
-    return login === undefined || login.expiresAt <= this.#parts.clock.now() ? undefined : { ...login, id };
+    return login === undefined || login.expiresAt <= this.#deps.clock.now() ? undefined : { ...login, id };
   }
 
   /** Exchanges the refresh token of this turn for the next. `unauthenticated` when it is not the latest, which ends the login. */
   async advance(name: string, id: string, turn: number): Promise<Login> {
-    const { kv, clock } = this.#parts;
+    const { kv, clock } = this.#deps;
     const key = loginKey(name, id);
     const item = await kv.get(key);
     const login = item && decodeRecord(loginRecord, item.value);
@@ -87,23 +87,23 @@ export class LoginBook {
     const { results } = await this.#change(name, {
       success: [{ kind: 'delete', range: { start: loginKey(name, id) } }],
     });
-    await endDescendants(this.#parts, { name, kind: 'login', id });
+    await endDescendants(this.#deps, { name, kind: 'login', id });
     const [result] = results;
     return result?.kind === 'delete' && result.deleted > 0;
   }
 
   async #all(name: string): Promise<Login[]> {
     const prefix = loginKey(name);
-    const { items } = await this.#parts.kv.range(prefixRange(prefix), { limit: limits.kvOperationsCountMax - 1 });
+    const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.kvOperationsCountMax - 1 });
     return items.map((item) => ({ ...decodeRecord(loginRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
   async #change(name: string, txn: Txn) {
     try {
-      return await this.#parts.kv.txn(txn);
+      return await this.#deps.kv.txn(txn);
     } finally {
       // Also after a failure: the transaction may have been committed all the same.
-      this.#parts.onChange(name);
+      this.#deps.onChange(name);
     }
   }
 }

@@ -15,7 +15,7 @@ interface KeyTurns {
   keyTurn(): number;
 }
 
-export interface NodeTokenParts extends KeyTurns {
+export interface NodeTokenDeps extends KeyTurns {
   readonly signed: Pick<SignedTokens, 'sign'>;
   readonly clock: Pick<Clock, 'now'>;
   /** This node. */
@@ -24,17 +24,17 @@ export interface NodeTokenParts extends KeyTurns {
 
 /** The token that this node presents to others. */
 export class NodeToken {
-  readonly #parts: NodeTokenParts;
+  readonly #deps: NodeTokenDeps;
   #signed: { readonly text: Promise<string>; readonly keyTurn: number; readonly renewAt: number } | undefined;
 
-  constructor(parts: NodeTokenParts) {
-    this.#parts = parts;
+  constructor(deps: NodeTokenDeps) {
+    this.#deps = deps;
   }
 
   /** Fails as the metadata does, when there is no good token at hand. */
   async text(): Promise<string> {
-    const { signed, clock, nodeId } = this.#parts;
-    const keyTurn = this.#parts.keyTurn();
+    const { signed, clock, nodeId } = this.#deps;
+    const keyTurn = this.#deps.keyTurn();
     const now = clock.now();
     const known = this.#signed;
     if (known !== undefined && known.keyTurn === keyTurn && now < known.renewAt) return known.text;
@@ -52,7 +52,7 @@ export class NodeToken {
   }
 }
 
-export interface NodeGateParts extends KeyTurns {
+export interface NodeGateDeps extends KeyTurns {
   /** As `SignedTokens.verify` does for tokens of nodes. */
   verify(text: string): Promise<TokenClaims>;
   readonly clock: Pick<Clock, 'now'>;
@@ -67,25 +67,25 @@ interface KnownNode {
 
 /** Tells nodes from all other callers. Each token is verified once, and then remembered. */
 export class NodeGate {
-  readonly #parts: NodeGateParts;
+  readonly #deps: NodeGateDeps;
   /** By token, the longest known first. */
   readonly #known = new Map<string, KnownNode>();
 
-  constructor(parts: NodeGateParts) {
-    this.#parts = parts;
+  constructor(deps: NodeGateDeps) {
+    this.#deps = deps;
   }
 
   /** Answers at once where it can. `unauthenticated` without a good token. */
   admit(token: string | null): Principal | Promise<Principal> {
     if (token === null) throw new CairnError('unauthenticated', 'only the nodes of this cluster may call this');
     const known = this.#known.get(token);
-    const isGood = known?.keyTurn === this.#parts.keyTurn() && this.#parts.clock.now() < known.until;
+    const isGood = known?.keyTurn === this.#deps.keyTurn() && this.#deps.clock.now() < known.until;
     return isGood ? known.principal : this.#verify(token);
   }
 
   async #verify(token: string): Promise<Principal> {
-    const keyTurn = this.#parts.keyTurn();
-    const { name, expiresAt = 0 } = await this.#parts.verify(token);
+    const keyTurn = this.#deps.keyTurn();
+    const { name, expiresAt = 0 } = await this.#deps.verify(token);
     const principal: Principal = {
       name,
       roles: ['node'],

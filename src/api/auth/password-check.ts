@@ -7,7 +7,7 @@ import type { Account, AccountBook } from './account-store.js';
 import type { FailedLogins } from './failed-logins.js';
 import type { PasswordHasher } from './password-hasher.js';
 
-export interface PasswordCheckParts {
+export interface PasswordCheckDeps {
   readonly book: Pick<AccountBook, 'get'>;
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
@@ -16,7 +16,7 @@ export interface PasswordCheckParts {
 export type CheckPassword = (name: string, password: string, address: string) => Promise<Account>;
 
 /** Answers the account; `unauthenticated` when the password is not the account's, `overloaded` after too many failures. */
-export function passwordCheck({ book, hasher, failures }: PasswordCheckParts): CheckPassword {
+export function passwordCheck({ book, hasher, failures }: PasswordCheckDeps): CheckPassword {
   return async (name, password, address) => {
     const report = await failures.attempt(name, address);
     const sane = password.length <= limits.passwordCharactersMax;

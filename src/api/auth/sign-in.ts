@@ -16,7 +16,7 @@ export interface IssuedTokens {
   readonly expiresIn: number;
 }
 
-export interface SignInParts {
+export interface SignInDeps {
   readonly accounts: Accounts;
   readonly clock: Pick<Clock, 'now'>;
   /** The role of accounts that register themselves; undefined: none may. */
@@ -32,21 +32,21 @@ export interface Registration {
 }
 
 export class SignIn {
-  readonly #parts: SignInParts;
+  readonly #deps: SignInDeps;
 
-  constructor(parts: SignInParts) {
-    this.#parts = parts;
+  constructor(deps: SignInDeps) {
+    this.#deps = deps;
   }
 
   /** `unauthenticated` or `overloaded`, as `CheckPassword` says. */
   async login(name: string, password: string, address: string): Promise<IssuedTokens & { readonly account: Account }> {
-    const account = await this.#parts.accounts.checkPassword(name, password, address);
+    const account = await this.#deps.accounts.checkPassword(name, password, address);
     return { account, ...(await this.#begin(account)) };
   }
 
   /** `failed_precondition` where registration is off, or there is no account yet; otherwise fails as `AccountBook.add` does. */
   async register({ name, password, email, address }: Registration): Promise<IssuedTokens & { account: Account }> {
-    const { accounts, registrationRole } = this.#parts;
+    const { accounts, registrationRole } = this.#deps;
     if (registrationRole === undefined || !accounts.exist()) {
       throw new CairnError('failed_precondition', 'this server makes no accounts for strangers');
     }
@@ -60,14 +60,14 @@ export class SignIn {
 
   /** `unauthenticated` for a refresh token that is not good; one that was used before ends its login. */
   async refresh(refreshToken: string): Promise<IssuedTokens> {
-    const { signed, logins } = this.#parts.accounts;
+    const { signed, logins } = this.#deps.accounts;
     const { name, id, turn } = await signed.verify(refreshToken, ['refresh']);
     return this.#issue(name, id, (await logins.advance(name, id, turn)).turn);
   }
 
   /** Ends the login of a refresh token, even of one that was used. `unauthenticated` for one that is not good or has expired. */
   async logout(refreshToken: string): Promise<void> {
-    const { signed, logins } = this.#parts.accounts;
+    const { signed, logins } = this.#deps.accounts;
     const { name, id } = await signed.verify(refreshToken, ['refresh']);
     await logins.end(name, id);
   }
@@ -75,17 +75,17 @@ export class SignIn {
   /** Ends the login that a principal was admitted with. `failed_precondition` when it was admitted with something else. */
   async logoutOf({ name, session }: Principal): Promise<void> {
     if (session?.kind !== 'login') throw new CairnError('failed_precondition', 'these credentials are no login');
-    await this.#parts.accounts.logins.end(name, session.id);
+    await this.#deps.accounts.logins.end(name, session.id);
   }
 
   async #begin(account: Account): Promise<IssuedTokens> {
-    const { id, turn } = await this.#parts.accounts.logins.begin(account);
+    const { id, turn } = await this.#deps.accounts.logins.begin(account);
     return this.#issue(account.name, id, turn);
   }
 
   async #issue(name: string, id: string, turn: number): Promise<IssuedTokens> {
-    const { signed } = this.#parts.accounts;
-    const now = Math.floor(this.#parts.clock.now() / 1000);
+    const { signed } = this.#deps.accounts;
+    const now = Math.floor(this.#deps.clock.now() / 1000);
     const [accessToken, refreshToken] = await Promise.all([
       signed.sign({ kind: 'access', name, id, turn, expiresAt: now + limits.accessTokenSeconds }),
       signed.sign({ kind: 'refresh', name, id, turn, expiresAt: now + limits.refreshTokenSeconds }),

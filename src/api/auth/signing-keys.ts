@@ -16,14 +16,14 @@ export interface SigningKeys {
   readonly earlier: readonly { readonly key: Uint8Array; readonly until: number }[];
 }
 
-export interface SigningKeysParts {
+export interface SigningKeysDeps {
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
 }
 
 /** Makes the first key when there is none. */
-export async function openSigningKeys({ kv, random }: Pick<SigningKeysParts, 'kv' | 'random'>): Promise<SigningKeys> {
+export async function openSigningKeys({ kv, random }: Pick<SigningKeysDeps, 'kv' | 'random'>): Promise<SigningKeys> {
   const stored = await kv.get(signingKeyKey);
   if (stored !== undefined) return decodeSigningKeys(stored.value);
   const value = encodeRecord(keyRecord, { version: 1, key: newKey(random) });
@@ -45,8 +45,8 @@ function decodeSigningKeys(value: Uint8Array): SigningKeys {
  * `invalid_argument` for an impossible time, `no_space` when too many keys are still good, `conflict` when another server
  * exchanges the key at the same time.
  */
-export async function rotateSigningKey(parts: SigningKeysParts, overlapSeconds: number): Promise<void> {
-  const { kv, clock, random } = parts;
+export async function rotateSigningKey(deps: SigningKeysDeps, overlapSeconds: number): Promise<void> {
+  const { kv, clock, random } = deps;
   if (overlapSeconds < 0 || overlapSeconds > limits.signingKeyOverlapSecondsMax) {
     throw new CairnError('invalid_argument', `an earlier key cannot be good for ${overlapSeconds} seconds more`);
   }

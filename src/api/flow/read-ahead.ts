@@ -13,7 +13,7 @@ import type { ByteRange } from '../../base/range.js';
 /** Bytes to be sent as they are, or a range of the blob. */
 export type Part = Uint8Array | ByteRange;
 
-export interface ReadAheadParts {
+export interface ReadAheadDeps {
   /** Grants the memory for pieces larger than the first. */
   readonly budget: ByteBudget;
   readonly clock: Clock;
@@ -32,7 +32,7 @@ export class ReadAhead {
   readonly #handle: BlobHandle;
   readonly #pieces: readonly Part[];
   readonly #signal: Pick<AbortSignal, 'aborted'>;
-  readonly #parts: ReadAheadParts;
+  readonly #deps: ReadAheadDeps;
   #place: Place = { index: 0, offset: 0 };
   /** Where the piece that is read ahead begins. */
   #aheadPlace: Place = this.#place;
@@ -44,17 +44,12 @@ export class ReadAhead {
   #cancelWatch: (() => void) | undefined;
 
   /** Starts reading. The caller keeps the handle, and may close it after `settle`. */
-  constructor(
-    handle: BlobHandle,
-    pieces: readonly Part[],
-    signal: Pick<AbortSignal, 'aborted'>,
-    parts: ReadAheadParts,
-  ) {
+  constructor(handle: BlobHandle, pieces: readonly Part[], signal: Pick<AbortSignal, 'aborted'>, deps: ReadAheadDeps) {
     this.#handle = handle;
     this.#signal = signal;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#pieces = pieces;
-    this.#size = new PieceSize(parts.budget);
+    this.#size = new PieceSize(deps.budget);
     this.#ahead = this.#read();
   }
 
@@ -88,7 +83,7 @@ export class ReadAhead {
   }
 
   #watch(): void {
-    this.#cancelWatch = this.#parts.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
+    this.#cancelWatch = this.#deps.clock.after(limits.stalledPieceMilliseconds, () => this.#drop());
   }
 
   /** Drops the piece that was read ahead, since the caller has not asked for it. The caller still holds the piece before it. */
@@ -116,7 +111,7 @@ export class ReadAhead {
   }
 
   #readRange(range: ByteRange): Promise<Uint8Array> {
-    const { recycles } = this.#parts;
+    const { recycles } = this.#deps;
     return this.#handle.read(range, recycles && this.#buffers.scratchFor(range, this.#handle.digest.size));
   }
 

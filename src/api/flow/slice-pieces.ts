@@ -6,9 +6,9 @@ import type { ByteRange } from '../../base/range.js';
 import { SliceEncoder } from '../../lib/blake3/slice/slice-encoder.js';
 import { SubtreeHasher } from '../../lib/blake3/slice/subtree-hasher.js';
 import type { OpenParents, Outboards } from '../../store/cas/outboards/outboards.js';
-import { ReadAhead, type ReadAheadParts } from './read-ahead.js';
+import { ReadAhead, type ReadAheadDeps } from './read-ahead.js';
 
-export interface SlicePiecesParts extends ReadAheadParts {
+export interface SlicePiecesDeps extends ReadAheadDeps {
   readonly outboards: Pick<Outboards, 'open'>;
 }
 
@@ -48,7 +48,7 @@ export class SlicePieces {
     handle: BlobHandle,
     range: ByteRange,
     signal: AbortSignal,
-    { outboards, budget, clock, recycles }: SlicePiecesParts,
+    { outboards, budget, clock, recycles }: SlicePiecesDeps,
   ): Promise<SlicePieces> {
     try {
       const hasher = await SubtreeHasher.load();

@@ -18,7 +18,7 @@ export interface GatewayReading {
   countLookup(namespace: string, isHit: boolean): void;
 }
 
-export interface GatewayParts extends GatewayReading {
+export interface GatewayDeps extends GatewayReading {
   readonly references: References;
   readonly lfsObjects: LfsObjects;
   readonly random: Random;

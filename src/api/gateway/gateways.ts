@@ -1,13 +1,13 @@
 // Which gateways there are over HTTP. That of `bazel` is an RPC service: see `remote-execution/remote-execution.ts`.
 
 import type { Route } from '../http/router.js';
-import type { GatewayName, GatewayParts } from './gateway-deps.js';
+import type { GatewayDeps, GatewayName } from './gateway-deps.js';
 import { gitLfsRoutes } from './git-lfs/git-lfs.js';
 import { httpCacheRoutes } from './http-cache/http-cache.js';
 import { nxRoutes } from './nx/nx.js';
 import { turborepoRoutes } from './turborepo/turborepo.js';
 
-const routesOf: Readonly<Record<GatewayName, (parts: GatewayParts) => Route[]>> = {
+const routesOf: Readonly<Record<GatewayName, (deps: GatewayDeps) => Route[]>> = {
   bazel: () => [],
   http: httpCacheRoutes,
   turbo: turborepoRoutes,
@@ -15,6 +15,6 @@ const routesOf: Readonly<Record<GatewayName, (parts: GatewayParts) => Route[]>> 
   lfs: gitLfsRoutes,
 };
 
-export function gatewayRoutes(names: readonly GatewayName[], parts: GatewayParts): Route[] {
-  return names.flatMap((name) => routesOf[name](parts));
+export function gatewayRoutes(names: readonly GatewayName[], deps: GatewayDeps): Route[] {
+  return names.flatMap((name) => routesOf[name](deps));
 }

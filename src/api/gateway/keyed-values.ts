@@ -9,7 +9,7 @@ import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { declaredBytes } from '../http/request-body.js';
 import { type Answer, type AnswerHeaders, Refusal } from '../http/response.js';
-import type { GatewayParts, GatewayReading } from './gateway-deps.js';
+import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 
 interface ValueView {
   headersOf?(details: Reference['details']): AnswerHeaders;
@@ -28,17 +28,17 @@ function checkedName(name: ReferenceName): ReferenceName {
 
 /** Answers GET and HEAD. `not_found` when nobody has stored the key, or its value is gone. */
 export async function readValue(
-  parts: Pick<GatewayParts, 'blobs' | 'notes' | 'random' | 'countLookup'>,
+  deps: Pick<GatewayDeps, 'blobs' | 'notes' | 'random' | 'countLookup'>,
   exchange: Exchange,
   name: ReferenceName,
   { headersOf = () => ({}), isUsable = async () => true }: ValueView = {},
 ): Promise<Answer> {
-  return countedLookup(parts, exchange, name.namespace, async () => {
-    const reference = await readReference(parts.notes, checkedName(name));
+  return countedLookup(deps, exchange, name.namespace, async () => {
+    const reference = await readReference(deps.notes, checkedName(name));
     if (reference === undefined || !(await isUsable(reference.blob))) {
       throw new CairnError('not_found', 'nothing is stored under this key');
     }
-    return serveBlob({ store: parts.blobs, random: parts.random }, exchange, reference.blob.hash, {
+    return serveBlob({ store: deps.blobs, random: deps.random }, exchange, reference.blob.hash, {
       contentType: 'application/octet-stream',
       // The next one who asks may get another value.
       headers: { 'cache-control': 'no-cache', ...headersOf(reference.details) },
@@ -67,7 +67,7 @@ export async function countedLookup(
 
 /** Stores the request's body under the key, in the place of what was there. */
 export async function writeValue(
-  { references }: GatewayParts,
+  { references }: GatewayDeps,
   exchange: Exchange,
   name: ReferenceName,
   details: Reference['details'] = {},

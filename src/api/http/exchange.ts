@@ -14,7 +14,7 @@ import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { callRefusal } from '../rpc/call/call-refusal.js';
 import { type AnswerHeaders, jsonAnswer, Refusal } from './response.js';
 
-export interface ExchangeParts {
+export interface ExchangeDeps {
   readonly clock: Clock;
   /** Memory that bodies may take beyond what each has from the start. */
   readonly budget: ByteBudget;
@@ -51,7 +51,7 @@ export class Exchange {
   constructor(
     readonly request: NodeRequest,
     readonly response: NodeResponse,
-    readonly memory: ExchangeParts,
+    readonly memory: ExchangeDeps,
   ) {
     this.method = request.method ?? '';
     this.#setTarget(request.url ?? '');

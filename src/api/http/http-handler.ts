@@ -13,16 +13,16 @@ import { connectionOfRequest } from '../common/peer.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { failResponse } from '../listener/contain-errors.js';
-import { Exchange, type ExchangeParts } from './exchange.js';
+import { Exchange, type ExchangeDeps } from './exchange.js';
 import { answerPlainGet } from './plain-get.js';
 import type { Answer } from './response.js';
 import { type Found, type Route, Router } from './router.js';
-import { type RoutesParts, routes } from './routes.js';
+import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
 import { sendAnswer } from './send-response.js';
 import { answerSmallGet, asksForAll } from './small-get.js';
 
-export interface HttpParts extends ExchangeParts, RoutesParts {
+export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   /** Asked about every request before its body is read. */
   readonly gate: Gate;
   /** Counts the requests of callers without valid credentials. */
@@ -44,9 +44,9 @@ export interface HttpFace {
   settled(): Promise<void>;
 }
 
-export function httpFace(parts: HttpParts): HttpFace {
+export function httpFace(deps: HttpDeps): HttpFace {
   const find = (path: string) => router.find('GET', path);
-  const router: Router = new Router([...routes(parts), saveRoute({ ...parts, find }), ...(parts.apiRoutes ?? [])]);
+  const router: Router = new Router([...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])]);
   const underWay = new Set<Promise<void>>();
 
   function run(
@@ -54,14 +54,14 @@ export function httpFace(parts: HttpParts): HttpFace {
     { peer, address }: Connection,
     { name, handle }: Pick<Found, 'name' | 'handle'>,
   ): void {
-    const started = parts.clock.monotonic();
-    const id = parts.nextCallId();
-    const call = ended(parts, exchange, address, handle).then(() => {
+    const started = deps.clock.monotonic();
+    const id = deps.nextCallId();
+    const call = ended(deps, exchange, address, handle).then(() => {
       underWay.delete(call);
       const { account, code, bytesIn, bytesOut, fault } = exchange;
-      if (fault !== undefined) parts.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
-      const milliseconds = parts.clock.monotonic() - started;
-      parts.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds });
+      if (fault !== undefined) deps.logger.error({ err: fault, code, method: name, call: id }, 'call failed');
+      const milliseconds = deps.clock.monotonic() - started;
+      deps.onCall({ id, peer, account, protocol: 'http', method: name, code, bytesIn, bytesOut, milliseconds });
     });
     underWay.add(call);
   }
@@ -70,7 +70,7 @@ export function httpFace(parts: HttpParts): HttpFace {
     gets: {
       admits: asksForAll,
       answer(get, socket) {
-        const answering = answerPlainGet(parts, get, socket);
+        const answering = answerPlainGet(deps, get, socket);
         if (typeof answering === 'boolean') return answering;
         const forget = () => void underWay.delete(call);
         const call: Promise<void> = answering.then(forget, forget);
@@ -79,8 +79,8 @@ export function httpFace(parts: HttpParts): HttpFace {
       },
     },
     handler(request, response) {
-      if (answerSmallGet(parts, request, response)) return;
-      const exchange = new Exchange(request, response, parts);
+      if (answerSmallGet(deps, request, response)) return;
+      const exchange = new Exchange(request, response, deps);
       const { name, need, handle, describeError } = router.find(
         exchange.method,
         exchange.path,
@@ -93,13 +93,13 @@ export function httpFace(parts: HttpParts): HttpFace {
         async handle() {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
-          const admitted = parts.gate.admit({ authorization, address, certificateName }, need);
+          const admitted = deps.gate.admit({ authorization, address, certificateName }, need);
           const principal = admitted instanceof Promise ? await admitted : admitted;
-          exchange.admitted(parts.gate, principal, need);
+          exchange.admitted(deps.gate, principal, need);
           if (principal !== nobody) return handle(exchange);
           // A public route may find credentials in the body. If it does not, `ended` counts the request again.
           exchange.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
-          const leave = parts.anonymous.enterUntilClosed(address, response);
+          const leave = deps.anonymous.enterUntilClosed(address, response);
           try {
             return await handle(exchange);
           } finally {
@@ -109,7 +109,7 @@ export function httpFace(parts: HttpParts): HttpFace {
       });
     },
     refuse(request, response, error) {
-      const exchange = new Exchange(request, response, parts);
+      const exchange = new Exchange(request, response, deps);
       run(exchange, connectionOfRequest(request), {
         name: 'refused',
         handle() {
@@ -124,16 +124,16 @@ export function httpFace(parts: HttpParts): HttpFace {
 }
 
 /** Resolves when the call was answered, and nothing more can be sent. Never rejects. */
-async function ended(parts: HttpParts, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
+async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {
     let answer: Answer;
     try {
       answer = await handle(exchange);
     } finally {
-      if (exchange.account === '' && !parts.gate.isOpen()) {
+      if (exchange.account === '' && !deps.gate.isOpen()) {
         markAnonymous(request, response);
-        parts.anonymous.enterUntilClosed(address, response);
+        deps.anonymous.enterUntilClosed(address, response);
       }
     }
     await sendAnswer(exchange, answer);
@@ -141,7 +141,7 @@ async function ended(parts: HttpParts, exchange: Exchange, address: string, hand
     try {
       exchange.answerError(error);
     } catch (unsent) {
-      failResponse(parts.logger, response, unsent);
+      failResponse(deps.logger, response, unsent);
     }
   }
   await exchange.whenClosed;

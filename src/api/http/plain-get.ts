@@ -10,10 +10,10 @@ import type { ByteRange } from '../../base/range.js';
 import type { OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
-import type { ReadBlobParts } from './read-blob.js';
-import { blobHeaders, recorded, type SmallGetParts } from './small-get.js';
+import type { ReadBlobDeps } from './read-blob.js';
+import { blobHeaders, recorded, type SmallGetDeps } from './small-get.js';
 
-type Parts = SmallGetParts & Pick<ReadBlobParts, 'store'>;
+type Deps = SmallGetDeps & Pick<ReadBlobDeps, 'store'>;
 
 /** More than the longest head, which stands right before the bytes. */
 const headRoom = 512;
@@ -24,27 +24,27 @@ const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 
 /** Whether it was answered; if not, nothing was done. Never rejects. */
-export function answerPlainGet(parts: Parts, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
-  if (!parts.gate.isOpen()) return false;
-  return get.range === undefined ? answerWhole(parts, get, socket) : answerRange(parts, get, get.range, socket);
+export function answerPlainGet(deps: Deps, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
+  if (!deps.gate.isOpen()) return false;
+  return get.range === undefined ? answerWhole(deps, get, socket) : answerRange(deps, get, get.range, socket);
 }
 
-function answerWhole(parts: Parts, get: PlainGet, socket: Socket): boolean {
-  const started = parts.clock.monotonic();
+function answerWhole(deps: Deps, get: PlainGet, socket: Socket): boolean {
+  const started = deps.clock.monotonic();
   const memory = wholeSpares.take();
-  const size = parts.store.readNow?.(get.hash, memory.subarray(headRoom));
+  const size = deps.store.readNow?.(get.hash, memory.subarray(headRoom));
   if (size === undefined) {
     wholeSpares.give(memory);
     return false;
   }
   const body = { start: headRoom, end: headRoom + size };
-  send(parts, get, socket, { size, started, memory, body, spares: wholeSpares });
+  send(deps, get, socket, { size, started, memory, body, spares: wholeSpares });
   return true;
 }
 
 /** Only what is read at once for anybody. If something is wrong with the blob or the range, those tell who answer instead. */
-async function answerRange(parts: Parts, get: PlainGet, range: ByteRange, socket: Socket): Promise<boolean> {
-  const { store, clock } = parts;
+async function answerRange(deps: Deps, get: PlainGet, range: ByteRange, socket: Socket): Promise<boolean> {
+  const { store, clock } = deps;
   const started = clock.monotonic();
   if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
   const handle = await store.open(get.hash).catch(() => undefined);
@@ -56,7 +56,7 @@ async function answerRange(parts: Parts, get: PlainGet, range: ByteRange, socket
     rangeSpares.give(memory);
     return false;
   }
-  send(parts, get, socket, { size: handle.digest.size, started, memory, body, spares: rangeSpares });
+  send(deps, get, socket, { size: handle.digest.size, started, memory, body, spares: rangeSpares });
   return true;
 }
 
@@ -81,13 +81,13 @@ interface Found {
   readonly body: ByteRange;
 }
 
-function send(parts: Parts, { hash, range }: PlainGet, socket: Socket, found: Found): void {
+function send(deps: Deps, { hash, range }: PlainGet, socket: Socket, found: Found): void {
   const { size, started, memory, spares, body } = found;
   const length = body.end - body.start;
-  const record = recorded(parts, { socket, size: length, started });
+  const record = recorded(deps, { socket, size: length, started });
   const status = range === undefined ? '200 OK' : '206 Partial Content';
   const extra = range === undefined ? '' : `content-range: ${contentRange(range, size)}\r\n`;
-  const head = encoder.encode(headOf(status, hashHex(hash), length, extra, parts.clock.now()));
+  const head = encoder.encode(headOf(status, hashHex(hash), length, extra, deps.clock.now()));
   const start = body.start - head.length;
   memory.set(head, start);
   let failure: OtherCall['code'] = 'canceled';
@@ -98,7 +98,7 @@ function send(parts: Parts, { hash, range }: PlainGet, socket: Socket, found: Fo
   });
   if (socket.writableLength === 0) spares.give(memory);
   else {
-    cancelTimeout = parts.clock.after(limits.stalledBodyMillisecondsMax, () => {
+    cancelTimeout = deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
       failure = 'timeout';
       socket.destroy();
     });

@@ -10,7 +10,7 @@ import { answerByCondition, answerContent, type ContentAnswer } from './content-
 import type { Exchange } from './exchange.js';
 import type { Answer, AnswerHeaders } from './response.js';
 
-export interface ReadBlobParts {
+export interface ReadBlobDeps {
   readonly store: BlobStore;
   /** Makes the boundaries between the parts of an answer. */
   readonly random: Random;
@@ -36,8 +36,8 @@ const plainView: BlobView = {
   size: undefined,
 };
 
-export function readBlob(parts: ReadBlobParts, exchange: Exchange, name: string): Promise<Answer> {
-  return serveBlob(parts, exchange, parseHash(name), plainView);
+export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): Promise<Answer> {
+  return serveBlob(deps, exchange, parseHash(name), plainView);
 }
 
 /** Answers GET and HEAD with a blob: whole, in parts, or "not modified". `not_found` when it is not here. */

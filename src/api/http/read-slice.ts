@@ -12,7 +12,7 @@ import type { Exchange } from './exchange.js';
 import { blobVary } from './read-blob.js';
 import type { Answer } from './response.js';
 
-export interface ReadSliceParts {
+export interface ReadSliceDeps {
   readonly store: BlobStore;
   readonly outboards: Pick<Outboards, 'open'>;
 }
@@ -21,7 +21,7 @@ export const sliceType = 'application/vnd.cairn.slice';
 
 /** `Range` names the bytes that the slice proves; what it says about them is in the slice, so the status is 200. */
 export async function readSlice(
-  { store, outboards }: ReadSliceParts,
+  { store, outboards }: ReadSliceDeps,
   exchange: Exchange,
   name: string,
 ): Promise<Answer> {

@@ -3,13 +3,13 @@
 import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { readBlob } from './read-blob.js';
-import { type ReadSliceParts, readSlice, sliceType } from './read-slice.js';
+import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
 import { jsonAnswer } from './response.js';
 import type { Route } from './router.js';
-import { type ServeTreeParts, serveTree, serveTreeArchive } from './trees/serve-tree.js';
-import { deleteBlob, postBlob, putBlob, type WriteBlobParts } from './write-blob.js';
+import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
+import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.js';
 
-export interface RoutesParts extends ReadSliceParts, ServeTreeParts, WriteBlobParts {
+export interface RoutesDeps extends ReadSliceDeps, ServeTreeDeps, WriteBlobDeps {
   readonly metrics: Metrics;
   /** What /healthz says. */
   readonly serving: {
@@ -19,35 +19,35 @@ export interface RoutesParts extends ReadSliceParts, ServeTreeParts, WriteBlobPa
   };
 }
 
-export function routes(parts: RoutesParts): Route[] {
-  const { store, metrics, serving } = parts;
+export function routes(deps: RoutesDeps): Route[] {
+  const { store, metrics, serving } = deps;
   return [
     {
       path: '/blobs/{hash}',
       accept: sliceType,
-      methods: { GET: { need: 'read', handle: (exchange, hash) => readSlice(parts, exchange, hash) } },
+      methods: { GET: { need: 'read', handle: (exchange, hash) => readSlice(deps, exchange, hash) } },
     },
     {
       path: '/blobs/{hash}',
       methods: {
-        GET: { need: 'read', handle: (exchange, hash) => readBlob(parts, exchange, hash) },
-        PUT: { need: 'write', isConditional: true, handle: (exchange, hash) => putBlob(parts, exchange, hash) },
+        GET: { need: 'read', handle: (exchange, hash) => readBlob(deps, exchange, hash) },
+        PUT: { need: 'write', isConditional: true, handle: (exchange, hash) => putBlob(deps, exchange, hash) },
         DELETE: { need: 'delete', isConditional: true, handle: (exchange, hash) => deleteBlob(store, exchange, hash) },
       },
     },
-    { path: '/blobs', methods: { POST: { need: 'write', handle: (exchange) => postBlob(parts, exchange) } } },
+    { path: '/blobs', methods: { POST: { need: 'write', handle: (exchange) => postBlob(deps, exchange) } } },
     {
       path: '/trees/{tree}.tar',
-      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTreeArchive(parts, exchange, tree) } },
+      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTreeArchive(deps, exchange, tree) } },
     },
     {
       path: '/trees/{tree}',
-      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTree(parts, exchange, tree, '') } },
+      methods: { GET: { need: 'read', handle: (exchange, tree) => serveTree(deps, exchange, tree, '') } },
     },
     {
       path: '/trees/{tree}/{path...}',
       methods: {
-        GET: { need: 'read', handle: (exchange, tree, path) => serveTree(parts, exchange, tree, `/${path}`) },
+        GET: { need: 'read', handle: (exchange, tree, path) => serveTree(deps, exchange, tree, `/${path}`) },
       },
     },
     {

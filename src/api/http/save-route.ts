@@ -11,13 +11,13 @@ import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';
 import { dispositionOf } from './v1/download-file.js';
 
-export interface SaveRouteParts {
+export interface SaveRouteDeps {
   readonly gate: Gate;
   /** What answers a GET of this path. */
   find(path: string): Found;
 }
 
-export function saveRoute({ gate, find }: SaveRouteParts): Route {
+export function saveRoute({ gate, find }: SaveRouteDeps): Route {
   return {
     path: '/save',
     methods: {

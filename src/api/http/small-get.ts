@@ -15,7 +15,7 @@ import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { blobVary, everlasting } from './read-blob.js';
 
-export interface SmallGetParts {
+export interface SmallGetDeps {
   readonly store: Pick<BlobStore, 'readNow'>;
   readonly gate: Pick<Gate, 'isOpen'>;
   readonly clock: Clock;
@@ -50,7 +50,7 @@ export function blobHeaders(hex: string, size: number) {
 
 /** To be called when it is answered; what it returns, when the answer has ended. */
 export function recorded(
-  { clock, nextCallId, onCall }: Pick<SmallGetParts, 'clock' | 'nextCallId' | 'onCall'>,
+  { clock, nextCallId, onCall }: Pick<SmallGetDeps, 'clock' | 'nextCallId' | 'onCall'>,
   { socket, size, started }: { readonly socket: Socket; readonly size: number; readonly started: number },
 ): (code: OtherCall['code']) => void {
   // Now, since the name is that of the trace in which this runs.
@@ -63,8 +63,8 @@ export function recorded(
 }
 
 /** Answers the request, or returns false and has done nothing. */
-export function answerSmallGet(parts: SmallGetParts, request: NodeRequest, response: NodeResponse): boolean {
-  const { store, gate, clock } = parts;
+export function answerSmallGet(deps: SmallGetDeps, request: NodeRequest, response: NodeResponse): boolean {
+  const { store, gate, clock } = deps;
   if (request.method !== 'GET' || 'http2' in response || !gate.isOpen()) return false;
   const { headers } = request;
   const [, hex] = plainPath.exec(request.url ?? '') ?? [];
@@ -79,7 +79,7 @@ export function answerSmallGet(parts: SmallGetParts, request: NodeRequest, respo
     spares.give(memory);
     return false;
   }
-  const record = recorded(parts, { socket: request.socket, size, started });
+  const record = recorded(deps, { socket: request.socket, size, started });
   response.writeHead(200, blobHeaders(hex, size));
   response.end(memory.subarray(0, size));
   if (socket.writableLength === 0) {

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { CairnError } from '../../base/errors.js';
 import type { Route } from './router.js';
 
-export interface StartPageParts {
+export interface StartPageDeps {
   readonly version: string;
   /** A document that came with this program, by its name; undefined when there is none. */
   readDocument(name: string): Promise<Uint8Array | undefined>;
@@ -63,7 +63,7 @@ ${items.join('\n')}
 `;
 }
 
-export function startPageRoutes({ version, readDocument }: StartPageParts): Route[] {
+export function startPageRoutes({ version, readDocument }: StartPageDeps): Route[] {
   const page = Buffer.from(pageOf(version));
   const headers = {
     'x-content-type-options': 'nosniff',

@@ -17,28 +17,28 @@ import { type Answer, type AnswerHeaders, jsonAnswer, piecesOf, Refusal } from '
 import type { Route } from './router.js';
 import { decodePart } from './v1/api-route.js';
 
-export interface StreamRoutesParts {
+export interface StreamRoutesDeps {
   readonly streams: LiveStreams;
   readonly store: BlobStore;
   /** Makes the boundaries between the parts of an answer. */
   readonly random: Random;
 }
 
-export function streamRoutes(parts: StreamRoutesParts): Route[] {
+export function streamRoutes(deps: StreamRoutesDeps): Route[] {
   return [
     {
       path: '/streams/{key...}',
       methods: {
-        GET: { need: 'read', handle: (exchange, key) => readStream(parts, exchange, decodePart(key!)) },
+        GET: { need: 'read', handle: (exchange, key) => readStream(deps, exchange, decodePart(key!)) },
         POST: {
           need: 'write',
-          handle: async (exchange, key) => published(await publishBody(parts, exchange, decodePart(key!))),
+          handle: async (exchange, key) => published(await publishBody(deps, exchange, decodePart(key!))),
         },
         PUT: {
           need: 'write',
           async handle(exchange, key) {
-            const writer = await publishBody(parts, exchange, decodePart(key!));
-            await parts.streams.stop(decodePart(key!), writer.left);
+            const writer = await publishBody(deps, exchange, decodePart(key!));
+            await deps.streams.stop(decodePart(key!), writer.left);
             return published(writer);
           },
         },
@@ -47,8 +47,8 @@ export function streamRoutes(parts: StreamRoutesParts): Route[] {
   ];
 }
 
-async function readStream(parts: StreamRoutesParts, exchange: Exchange, key: string): Promise<Answer> {
-  const { streams, store, random } = parts;
+async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: string): Promise<Answer> {
+  const { streams, store, random } = deps;
   const stream = await streams.find(key);
   const contentType = stream.contentType || 'application/octet-stream';
   if (stream.blob !== undefined) {
@@ -58,7 +58,7 @@ async function readStream(parts: StreamRoutesParts, exchange: Exchange, key: str
   }
   const isFromNow = exchange.query.get('from') === 'now';
   const { status, headers, ...part } = isFromNow ? fromNow : partOf(exchange, (await streams.status(stream)).size);
-  const body = piecesOf(bytesOf(parts, exchange, stream, isFromNow ? await streams.partsFromNow(stream) : [part]));
+  const body = piecesOf(bytesOf(deps, exchange, stream, isFromNow ? await streams.partsFromNow(stream) : [part]));
   const common = { 'content-type': contentType, 'cache-control': 'no-store', 'x-content-type-options': 'nosniff' };
   return { status, headers: { ...common, 'accept-ranges': 'bytes', ...passivePage, ...headers }, body };
 }
@@ -67,7 +67,7 @@ async function readStream(parts: StreamRoutesParts, exchange: Exchange, key: str
 const fromNow = { start: 0, status: 200, headers: { 'accept-ranges': 'none' } };
 
 async function* bytesOf(
-  { streams }: StreamRoutesParts,
+  { streams }: StreamRoutesDeps,
   { signal }: Exchange,
   stream: StreamRow,
   wanted: readonly StreamPart[],
@@ -105,7 +105,7 @@ function partOf(
 }
 
 /** Appends the body as it comes, each piece a record. */
-async function publishBody({ streams }: StreamRoutesParts, exchange: Exchange, key: string): Promise<StreamWriter> {
+async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, key: string): Promise<StreamWriter> {
   const contentType = exchange.header('content-type');
   const writer = await streams.publish(key, { contentType });
   async function* records() {

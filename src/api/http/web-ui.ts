@@ -6,7 +6,7 @@ import { CairnError } from '../../base/errors.js';
 import { codingWeights } from './accept-encoding.js';
 import type { Route } from './router.js';
 
-export interface BrowserPageParts {
+export interface BrowserPageDeps {
   /** The page itself. */
   readonly document: Uint8Array;
   /** A file that belongs to it, by its name; undefined if there is none. With `.gz` behind the name, the same file compressed. */
@@ -32,7 +32,7 @@ const policy = [
 // Without any referrer, forms of the page would not say where they come from, and be refused.
 const always = { 'x-content-type-options': 'nosniff', 'referrer-policy': 'same-origin' };
 
-export function browserPageRoutes({ document, readFile }: BrowserPageParts): Route[] {
+export function browserPageRoutes({ document, readFile }: BrowserPageDeps): Route[] {
   return [
     {
       path: '/',

@@ -11,7 +11,7 @@ import type { Exchange } from './exchange.js';
 import { consume, declaredBytes, verifiedBody } from './request-body.js';
 import { type Answer, jsonAnswer, Refusal } from './response.js';
 
-export interface WriteBlobParts {
+export interface WriteBlobDeps {
   readonly store: BlobStore;
   /** Until when blobs stay that are found from now on, in milliseconds of Unix time. Undefined: until they are deleted. */
   readonly keptUntil?: (() => number) | undefined;
@@ -21,8 +21,8 @@ export interface WriteBlobParts {
 const copiesHeader = 'cairn-copies';
 
 /** 201 when the blob is new, 200 when it was there. `digest_mismatch` when the bytes are not those that the name stands for. */
-export async function putBlob(parts: WriteBlobParts, exchange: Exchange, name: string): Promise<Answer> {
-  const { store, keptUntil } = parts;
+export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<Answer> {
+  const { store, keptUntil } = deps;
   const hash = parseHash(name);
   const declared = declaredBytes(exchange);
   refuseOtherThanWholeBlobs(exchange);
@@ -47,7 +47,7 @@ export async function putBlob(parts: WriteBlobParts, exchange: Exchange, name: s
 }
 
 /** 201 when the blob is new, 200 when it was there; either way with its location and digest. */
-export async function postBlob({ store, keptUntil }: WriteBlobParts, exchange: Exchange): Promise<Answer> {
+export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<Answer> {
   const declared = declaredBytes(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();

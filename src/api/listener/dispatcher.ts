@@ -14,7 +14,7 @@ import type { Lane } from '../rpc/fast-path/fast-path.js';
 import type { Cors } from './cors.js';
 import type { Guard } from './origin-check.js';
 
-export interface FrontParts {
+export interface FrontDeps {
   readonly guard: Guard;
   readonly cors: Cors;
   /** Undefined on a port without RPC, where the paths of RPCs are unknown. */
@@ -53,7 +53,7 @@ export function createEntrance({
   cors,
   http,
   serving,
-}: Pick<FrontParts, 'guard' | 'cors' | 'http' | 'serving'>): Entrance {
+}: Pick<FrontDeps, 'guard' | 'cors' | 'http' | 'serving'>): Entrance {
   return (request, response) => {
     // The client should take its next request to a server that stays.
     if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;
@@ -73,7 +73,7 @@ export function laneStreams({
   guard,
   cors,
   laneFor,
-}: Pick<FrontParts, 'guard' | 'cors'> & { readonly laneFor: LaneChoice }): StreamListener {
+}: Pick<FrontDeps, 'guard' | 'cors'> & { readonly laneFor: LaneChoice }): StreamListener {
   return (stream) => {
     const { headers } = stream;
     const answer = laneFor(headers, headers[':path'])?.matchStream(stream);
@@ -91,7 +91,7 @@ export function plainGets({
   cors,
   serving,
   httpNow,
-}: Pick<FrontParts, 'guard' | 'cors' | 'serving'> & { readonly httpNow: () => HttpFace | undefined }): GetListener {
+}: Pick<FrontDeps, 'guard' | 'cors' | 'serving'> & { readonly httpNow: () => HttpFace | undefined }): GetListener {
   return {
     admits(headers) {
       mendAuthority({ headers });
@@ -103,13 +103,13 @@ export function plainGets({
   };
 }
 
-export function createFront(parts: FrontParts): RequestListeners {
-  const { rpc, nodeCalls, http, servesHttp } = parts;
+export function createFront(deps: FrontDeps): RequestListeners {
+  const { rpc, nodeCalls, http, servesHttp } = deps;
   const fallback: RequestListener = servesHttp
     ? http.handler
     : (request, response) => http.refuse(request, response, new CairnError('not_found', 'this port serves RPC alone'));
   const handler = rpc?.(fallback) ?? fallback;
-  const enters = createEntrance(parts);
+  const enters = createEntrance(deps);
   return {
     handler(request, response) {
       if (!enters(request, response)) return;
@@ -117,10 +117,10 @@ export function createFront(parts: FrontParts): RequestListeners {
       else handler(request, response);
     },
     streams: laneStreams({
-      ...parts,
-      laneFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.lane : parts.lane),
+      ...deps,
+      laneFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.lane : deps.lane),
     }),
-    gets: servesHttp ? plainGets({ ...parts, httpNow: () => http }) : undefined,
+    gets: servesHttp ? plainGets({ ...deps, httpNow: () => http }) : undefined,
   };
 }
 

@@ -1,9 +1,9 @@
 // What serves the connections of HTTP/2 that a port has recognized.
 
 import type { Socket } from 'node:net';
-import { Session, type SessionParts } from '../../lib/http2/session.js';
+import { Session, type SessionDeps } from '../../lib/http2/session.js';
 
-export type Http2EndParts = SessionParts;
+export type Http2EndDeps = SessionDeps;
 
 export interface Http2End {
   serve(socket: Socket): void;
@@ -11,12 +11,12 @@ export interface Http2End {
   drain(): void;
 }
 
-export function ownHttp2(parts: Http2EndParts): Http2End {
+export function ownHttp2(deps: Http2EndDeps): Http2End {
   const sessions = new Set<Session>();
   let isDraining = false;
   return {
     serve(socket) {
-      const session = new Session(socket, parts);
+      const session = new Session(socket, deps);
       sessions.add(session);
       socket.once('close', () => sessions.delete(session));
       if (isDraining) session.drain();

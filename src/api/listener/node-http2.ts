@@ -9,7 +9,7 @@ import type { HeaderBlock } from '../../lib/http2/header-block.js';
 import { type ErrorCode, errorCodes } from '../../lib/http2/protocol.js';
 import type { RequestHeaders } from '../../lib/http2/request-headers.js';
 import type { ServerStream, StreamListener } from '../../lib/http2/server-stream.js';
-import type { Http2End, Http2EndParts } from './http2-server.js';
+import type { Http2End, Http2EndDeps } from './http2-server.js';
 
 /** Options that Node 20 ignores. High, since Node also counts resets that come too late for an event. */
 const resetsAllowed = {
@@ -17,8 +17,8 @@ const resetsAllowed = {
   streamResetRate: limits.streamResetsUntoldCountMax,
 };
 
-export function nodeHttp2(parts: Http2EndParts): Http2End {
-  const { clock, settingsMilliseconds, openStreams, onStream, onException } = parts;
+export function nodeHttp2(deps: Http2EndDeps): Http2End {
+  const { clock, settingsMilliseconds, openStreams, onStream, onException } = deps;
   const sockets = new WeakMap<ServerHttp2Session, Socket>();
   const sessions = new Set<ServerHttp2Session>();
   const resets = new WeakMap<ServerHttp2Session, number>();

@@ -9,7 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import { rememberingHosts } from '../common/authority.js';
 import type { NodeRequest } from '../common/request-listener.js';
 
-export interface GuardParts {
+export interface GuardDeps {
   /** Host names of this server beside the loopback ones, without port. */
   readonly allowedHosts: readonly string[];
   /** Origins whose pages may call, as configured; `*` for all. */
@@ -19,7 +19,7 @@ export interface GuardParts {
 /** Says why a request is refused (`permission_denied`), or undefined for a good one. */
 export type Guard = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
 
-export function loopbackGuard({ allowedHosts, corsOrigins }: GuardParts): Guard {
+export function loopbackGuard({ allowedHosts, corsOrigins }: GuardDeps): Guard {
   const ours = new Set(allowedHosts.map((host) => host.toLowerCase()));
   const isGood = rememberingHosts((host) => isOurs(hostName(host), ours));
   const refuseForeign = originCheck(corsOrigins);
@@ -35,13 +35,13 @@ export function loopbackGuard({ allowedHosts, corsOrigins }: GuardParts): Guard 
   };
 }
 
-export interface ExposedGuardParts extends Pick<GuardParts, 'corsOrigins'> {
+export interface ExposedGuardDeps extends Pick<GuardDeps, 'corsOrigins'> {
   /** Whether clients are asked for certificates, which browsers present for every page. */
   readonly asksForCertificates: boolean;
 }
 
 /** The guard of a server that other machines can reach. */
-export function exposedGuard({ corsOrigins, asksForCertificates }: ExposedGuardParts): Guard {
+export function exposedGuard({ corsOrigins, asksForCertificates }: ExposedGuardDeps): Guard {
   const refuseForeign = originCheck(corsOrigins);
   return ({ headers }) => {
     const { authorization } = headers;

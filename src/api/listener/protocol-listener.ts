@@ -34,7 +34,7 @@ interface OtherConnection {
 
 export type Http2Kind = 'own' | 'node';
 
-export interface PortParts {
+export interface PortDeps {
   /** Answers every request of both HTTP versions, also those that wait for `100 Continue` before they send a body. */
   readonly handler: RequestListeners['handler'];
   /** Asked first about every stream of HTTP/2. */
@@ -117,14 +117,14 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
   socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
 }
 
-function createInnerHttp1(parts: PortParts, handler: RequestListener): Http1Server {
+function createInnerHttp1(deps: PortDeps, handler: RequestListener): Http1Server {
   const server = createHttp1Server(
     {
       ServerResponse: PatientResponse,
       // An upload takes as long as it takes; a stalled one is ended where its body is read.
       requestTimeout: 0,
-      headersTimeout: parts.headersMilliseconds ?? limits.headersMillisecondsMax,
-      connectionsCheckingInterval: Math.min(parts.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
+      headersTimeout: deps.headersMilliseconds ?? limits.headersMillisecondsMax,
+      connectionsCheckingInterval: Math.min(deps.headersMilliseconds ?? limits.headersMillisecondsMax, 10_000),
       keepAliveTimeout: limits.idleConnectionMillisecondsMax,
     },
     handler,
@@ -135,27 +135,27 @@ function createInnerHttp1(parts: PortParts, handler: RequestListener): Http1Serv
   return server;
 }
 
-export function createPort(parts: PortParts): Port {
-  const { logger } = parts;
+export function createPort(deps: PortDeps): Port {
+  const { logger } = deps;
   const handler: RequestListener = (request, response) => {
     try {
-      parts.handler(request, response);
+      deps.handler(request, response);
     } catch (error) {
       failResponse(logger, response, error);
     }
   };
   const onException = (error: unknown) => logException(logger, error);
-  const http1 = createInnerHttp1(parts, handler);
-  const milliseconds = parts.firstBytesMilliseconds ?? limits.firstBytesMillisecondsMax;
-  const http2 = (parts.http2 === 'node' ? nodeHttp2 : ownHttp2)({
-    clock: parts.clock,
-    budget: parts.budget,
+  const http1 = createInnerHttp1(deps, handler);
+  const milliseconds = deps.firstBytesMilliseconds ?? limits.firstBytesMillisecondsMax;
+  const http2 = (deps.http2 === 'node' ? nodeHttp2 : ownHttp2)({
+    clock: deps.clock,
+    budget: deps.budget,
     settingsMilliseconds: milliseconds,
     openStreams: new OpenStreams(),
     onException,
     onStream(stream) {
       try {
-        if (parts.streams?.(stream)) return;
+        if (deps.streams?.(stream)) return;
         const { request, response } = requestOf(stream);
         handler(request, response);
       } catch (error) {
@@ -163,7 +163,7 @@ export function createPort(parts: PortParts): Port {
       }
     },
   });
-  const gets = parts.gets && new PlainGets(parts.gets, (socket) => http1.emit('connection', socket), onException);
+  const gets = deps.gets && new PlainGets(deps.gets, (socket) => http1.emit('connection', socket), onException);
   const sockets = new Set<Socket>();
   /** Sockets whose protocol is not known yet. */
   const strangers = new Set<Socket>();
@@ -187,8 +187,8 @@ export function createPort(parts: PortParts): Port {
   };
 
   const serve = (socket: Socket, protocol: Protocol) => {
-    if (protocol === 'lmof' && parts.lmof !== undefined) {
-      serveLmof(parts.lmof(socket));
+    if (protocol === 'lmof' && deps.lmof !== undefined) {
+      serveLmof(deps.lmof(socket));
       return;
     }
     // Node's HTTP/1.1 server handles half-open connections by itself; an HTTP/2 session would not notice that its peer has ended.
@@ -209,7 +209,7 @@ export function createPort(parts: PortParts): Port {
     });
   };
   const serveRecognized = (socket: Socket) => {
-    recognize(socket, parts.clock, milliseconds, (protocol) => {
+    recognize(socket, deps.clock, milliseconds, (protocol) => {
       strangers.delete(socket);
       serve(socket, protocol);
     });
@@ -221,7 +221,7 @@ export function createPort(parts: PortParts): Port {
       return;
     }
     keep(socket);
-    if (parts.tls === undefined) {
+    if (deps.tls === undefined) {
       serveRecognized(socket);
       return;
     }
@@ -230,13 +230,13 @@ export function createPort(parts: PortParts): Port {
       strangers.delete(socket);
       serve(spoken, protocol);
     };
-    parts.tls.decrypt(socket, (decrypted) => {
+    deps.tls.decrypt(socket, (decrypted) => {
       const agreed = decrypted.alpnProtocol;
       if (agreed === 'h2' || agreed === 'http/1.1') {
         found(decrypted, agreed === 'h2' ? 'http2' : 'http1');
         return;
       }
-      recognize(decrypted, parts.clock, milliseconds, (protocol) => {
+      recognize(decrypted, deps.clock, milliseconds, (protocol) => {
         // Node's HTTP/2 server recognizes HTTP/2 by this property alone.
         if (protocol === 'http2') decrypted.alpnProtocol = 'h2';
         found(decrypted, protocol);

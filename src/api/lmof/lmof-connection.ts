@@ -44,7 +44,7 @@ export interface LmofSession {
   perform(request: AnyRequest, signal: AbortSignal): Promise<AnyAnswer>;
 }
 
-export interface LmofConnectionParts {
+export interface LmofConnectionDeps {
   readonly clock: Clock;
   /** Bytes that all requests on all connections may hold. */
   readonly budget: ByteBudget;
@@ -63,18 +63,18 @@ interface Incoming {
 
 export class LmofConnection {
   readonly #stream: Duplex;
-  readonly #parts: LmofConnectionParts;
+  readonly #deps: LmofConnectionDeps;
   readonly #reader: SocketReader;
   readonly #writer: SocketWriter;
   readonly #abort = new AbortController();
   readonly #underWay = new Set<Promise<void>>();
   #draining = false;
 
-  constructor(stream: Duplex, parts: LmofConnectionParts) {
+  constructor(stream: Duplex, deps: LmofConnectionDeps) {
     this.#stream = stream;
-    this.#parts = parts;
-    this.#reader = new SocketReader(stream, parts.clock);
-    this.#writer = new SocketWriter(stream, parts.clock);
+    this.#deps = deps;
+    this.#reader = new SocketReader(stream, deps.clock);
+    this.#writer = new SocketWriter(stream, deps.clock);
     stream.once('close', () => this.#abort.abort(new CairnError('canceled', 'the client went away')));
   }
 
@@ -116,7 +116,7 @@ export class LmofConnection {
     const action = actionOf(header.type);
     const isPublic = action === 'AUTH' || action === 'HEARTBEAT';
     const bytesMax =
-      isPublic && this.#parts.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
+      isPublic && this.#deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
       const message = `a body of this type has at most ${bytesMax} bytes, not ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
@@ -134,14 +134,14 @@ export class LmofConnection {
   /** Resolves when the next request may be read. */
   async #serve(incoming: Incoming): Promise<void> {
     const { codec, header, action, body } = incoming;
-    const held = new HeldBytes(this.#parts.budget);
-    const leave = this.#parts.session.isAnonymous()
-      ? this.#parts.enterAnonymous(() => this.#stream.destroy())
+    const held = new HeldBytes(this.#deps.budget);
+    const leave = this.#deps.session.isAnonymous()
+      ? this.#deps.enterAnonymous(() => this.#stream.destroy())
       : undefined;
     // A request that cannot be read is answered like any other; then the rest of its body is thrown away.
     const request = await settled(async () => {
       if (action === undefined) throw new CairnError('invalid_argument', `there is no message type ${header.type}`);
-      await this.#parts.session.admit(action);
+      await this.#deps.session.admit(action);
       return codec.read(action, header.requestId, body, held);
     });
     const call = this.#answer(incoming, request, held);
@@ -159,7 +159,7 @@ export class LmofConnection {
   /** Never fails: a peer that is gone needs no answer. */
   async #answer(incoming: Incoming, request: Settled<AnyRequest>, held: HeldBytes): Promise<void> {
     const { codec, header, action, body } = incoming;
-    const { clock, session, onCall } = this.#parts;
+    const { clock, session, onCall } = this.#deps;
     const started = clock.monotonic();
     let bytesOut = 0;
     let failure: unknown;
@@ -182,7 +182,7 @@ export class LmofConnection {
   }
 
   #failure(codec: Codec, { requestId, type }: Header, error: unknown): readonly Uint8Array[] {
-    return codec.fail(requestId, { type, action: actionOf(type) }, toLumeoError(error, this.#parts.clock.now()));
+    return codec.fail(requestId, { type, action: actionOf(type) }, toLumeoError(error, this.#deps.clock.now()));
   }
 
   /** Sends one message; answers its length. */

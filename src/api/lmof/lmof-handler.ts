@@ -8,9 +8,9 @@ import { connectionOf } from '../auth/connection.js';
 import type { CallObserver } from '../common/call-log.js';
 import { isServerFault } from '../common/error-map.js';
 import { LmofConnection } from './lmof-connection.js';
-import { type LmofSessionParts, lmofSession } from './lmof-session.js';
+import { type LmofSessionDeps, lmofSession } from './lmof-session.js';
 
-export interface LmofFaceParts extends LmofSessionParts {
+export interface LmofFaceDeps extends LmofSessionDeps {
   /** Bytes that all requests may hold. */
   readonly budget: ByteBudget;
   readonly anonymous: AnonymousRequests;
@@ -20,16 +20,16 @@ export interface LmofFaceParts extends LmofSessionParts {
 }
 
 /** Takes sockets whose first bytes say LMOF. The caller runs the connection. */
-export function lmofFace(parts: LmofFaceParts): (socket: Socket) => LmofConnection {
-  const { clock, budget, logger, nextCallId, onCall } = parts;
+export function lmofFace(deps: LmofFaceDeps): (socket: Socket) => LmofConnection {
+  const { clock, budget, logger, nextCallId, onCall } = deps;
   return (socket) => {
     const connection = connectionOf(socket);
-    const session = lmofSession(parts, connection, socket);
+    const session = lmofSession(deps, connection, socket);
     return new LmofConnection(socket, {
       clock,
       budget,
       session,
-      enterAnonymous: (evict) => parts.anonymous.enter(connection.address, evict),
+      enterAnonymous: (evict) => deps.anonymous.enter(connection.address, evict),
       onCall({ fault, method, code, ...call }) {
         const id = nextCallId();
         if (code !== 'ok' && isServerFault(code)) {

@@ -17,7 +17,7 @@ import type { LmofSession } from './lmof-connection.js';
 import type { Answers, AnyAnswer, AnyRequest, AuthRequest, Replica, Requests } from './lmof-messages.js';
 import type { Action } from './message-types.js';
 
-export interface LmofSessionParts {
+export interface LmofSessionDeps {
   readonly files: FileService;
   readonly cluster: Cluster;
   readonly gate: Gate;
@@ -33,8 +33,8 @@ const needs: Readonly<Record<Action, Need>> = {
   AUTH: 'public',
 };
 
-export function lmofSession(parts: LmofSessionParts, connection: Connection, socket: Duplex): LmofSession {
-  const { files, cluster, gate, clock } = parts;
+export function lmofSession(deps: LmofSessionDeps, connection: Connection, socket: Duplex): LmofSession {
+  const { files, cluster, gate, clock } = deps;
   /** The credentials of the last successful AUTH, written as the `Authorization` header of HTTP. */
   let authorization: string | undefined;
   let account = '';

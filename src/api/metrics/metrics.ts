@@ -19,7 +19,7 @@ import type { ScrubState } from '../../store/cas/scrub/scrubber.js';
 import type { Call } from '../common/call-log.js';
 import { CallTallies, OperationTallies } from './counters.js';
 
-export interface MetricsParts {
+export interface MetricsDeps {
   /** Connections open now. */
   connections(): number;
   /** What exists once in a server; undefined in all threads but its main one. */
@@ -78,7 +78,7 @@ export interface Metrics {
 
 const connectionsName = 'cairn_connections';
 
-export function createMetrics({ connections, once }: MetricsParts): Metrics {
+export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const registry = new Registry();
   const registers = [registry];
   // Of the process as a whole: memory, CPU, garbage collection and the lag of the event loop.

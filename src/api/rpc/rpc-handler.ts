@@ -28,7 +28,7 @@ import { withPlainMessage } from './call/grpc-message.js';
 import { MessageCost, messageLimitsOf } from './call/message-limits.js';
 import { RequestBody } from './call/request-body.js';
 import { mendHeader } from './call/request-header.js';
-import { type CallRecord, nodeRequestKey, type RpcParts } from './call/rpc-deps.js';
+import { type CallRecord, nodeRequestKey, type RpcDeps } from './call/rpc-deps.js';
 import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { Lane } from './fast-path/fast-path.js';
@@ -42,17 +42,17 @@ const compressNothing = 0xffff_ffff;
  * to `fallback`.
  */
 export function rpcHandler(
-  parts: RpcParts,
+  deps: RpcDeps,
   fallback: RequestListener,
   lane?: Lane,
-  routes = rpcRoutes(parts),
+  routes = rpcRoutes(deps),
 ): RequestListener {
   const router = createConnectRouter({
     acceptCompression: [compressionGzip],
     compressMinBytes: compressNothing,
     maxTimeoutMs: limits.callMillisecondsMax,
-    shutdownSignal: parts.shutdown,
-    interceptors: [callInterceptor(parts)],
+    shutdownSignal: deps.shutdown,
+    interceptors: [callInterceptor(deps)],
   });
   routes(router);
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
@@ -64,27 +64,27 @@ export function rpcHandler(
     }
     const answerOnLane = lane?.matchRequest(request, response);
     if (answerOnLane === undefined)
-      answer(parts, handler, request, response).catch((error) => failResponse(parts.logger, response, error));
+      answer(deps, handler, request, response).catch((error) => failResponse(deps.logger, response, error));
     else answerOnLane();
   };
 }
 
 async function answer(
-  parts: RpcParts,
+  deps: RpcDeps,
   handler: UniversalHandler,
   request: NodeRequest,
   response: NodeResponse,
 ): Promise<void> {
-  const held = new HeldBytes(parts.messageBudget);
+  const held = new HeldBytes(deps.messageBudget);
   const call: CallState = {
-    id: parts.nextCallId(),
+    id: deps.nextCallId(),
     method: handler.requestPath.slice(1),
     account: '',
     code: undefined,
     held,
   };
   const connection = connectionOfRequest(request);
-  const record = callRecorder(parts, call, { peer: connection.peer, protocol: protocolOf(request) });
+  const record = callRecorder(deps, call, { peer: connection.peer, protocol: protocolOf(request) });
   const values = createContextValues().set(nodeRequestKey, request).set(callStateKey, call);
   let received: UniversalServerRequest;
   try {
@@ -98,17 +98,17 @@ async function answer(
   }
   const { isText } = mendHeader(received.header);
   const source = received.body as AsyncIterable<Uint8Array>;
-  const body = new RequestBody({ request, source, clock: parts.clock });
+  const body = new RequestBody({ request, source, clock: deps.clock });
   const countAnonymous = () => {
     body.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
     markAnonymous(request, response);
-    parts.anonymous.enterUntilClosed(connection.address, response);
+    deps.anonymous.enterUntilClosed(connection.address, response);
   };
   let bytesOut = 0;
   let cancelWatch = () => {};
   /** Breaks the answer off if its caller does not take what it was sent in time. */
   const watchCaller = () => {
-    cancelWatch = parts.clock.after(limits.stalledBodyMillisecondsMax, () => response.destroy());
+    cancelWatch = deps.clock.after(limits.stalledBodyMillisecondsMax, () => response.destroy());
   };
   response.once('close', () => {
     cancelWatch();
@@ -119,16 +119,16 @@ async function answer(
   try {
     const caller = { authorization: authorizationOf(request.headers), ...connection };
     values.set(callerKey, caller);
-    const admitted = parts.admit(call.method, received.header, caller, sessionOf(request));
+    const admitted = deps.admit(call.method, received.header, caller, sessionOf(request));
     const principal = admitted instanceof Promise ? await admitted : admitted;
     call.account = principal.name;
     values.set(principalKey, principal);
     if (principal === nobody) countAnonymous();
     if (handler.method.methodKind !== 'unary' && !received.signal.aborted)
-      endWhenRevoked(parts, call, principal, response);
+      endWhenRevoked(deps, call, principal, response);
     if (request.headers.expect !== undefined) response.writeContinue();
   } catch (error) {
-    call.refusal = refusalOf(parts, call, error, received.signal);
+    call.refusal = refusalOf(deps, call, error, received.signal);
     body.refuse(call.refusal);
     if (call.refusal.code !== Code.PermissionDenied) countAnonymous();
   }
@@ -178,7 +178,7 @@ async function answer(
       response.writeHead(refusal.status, { 'content-type': refusal.contentType }).end(refusal.body);
       return;
     }
-    parts.logger.error({ err: error, method: call.method, call: call.id }, 'call failed outside its handler');
+    deps.logger.error({ err: error, method: call.method, call: call.id }, 'call failed outside its handler');
     response.writeHead(500);
     response.end();
   }
@@ -186,7 +186,7 @@ async function answer(
 
 /** Breaks a streaming call off when its caller loses the right to it. */
 function endWhenRevoked(
-  { watchRevocation }: RpcParts,
+  { watchRevocation }: RpcDeps,
   call: CallState,
   principal: Principal,
   response: NodeResponse,

@@ -24,7 +24,7 @@ import { addRemoteExecution, remoteExecutionServices } from '../gateway/remote-e
 import { blobService } from './blobs/blob-service.js';
 import { casService } from './blobs/cas-service.js';
 import { transportService } from './blobs/transport-service.js';
-import type { RpcParts } from './call/rpc-deps.js';
+import type { RpcDeps } from './call/rpc-deps.js';
 import { eventService } from './events/event-service.js';
 import { accountService } from './services/account-service.js';
 import { agentService } from './services/agent-service.js';
@@ -44,62 +44,62 @@ import { treeService } from './services/tree-service.js';
 /** Answers of names and text are compressed for clients that accept it; blobs hardly shrink, and digests not at all. */
 const asText = { compressMinBytes: limits.answerCompressBytesMin };
 
-export function rpcRoutes(parts: RpcParts): (router: ConnectRouter) => void {
+export function rpcRoutes(deps: RpcDeps): (router: ConnectRouter) => void {
   // Reflection and health name only the services that this server has.
   const catalog = new DescriptorCatalog([
     ContentAddressableStorage,
     Transport,
     BlobService,
     TreeService,
-    ...(parts.accounts === undefined ? [] : [AccountService]),
-    ...(parts.kv === undefined ? [] : [MetaService]),
-    ...(parts.cluster === undefined ? [] : [ClusterService]),
-    ...(parts.events === undefined ? [] : [EventService]),
-    ...(parts.members === undefined ? [] : [MemberService]),
-    ...(parts.retention === undefined ? [] : [RetentionService]),
-    ...(parts.scrub === undefined ? [] : [ScrubService]),
-    ...(parts.agent === undefined ? [] : [AgentService]),
-    ...(parts.numberedFiles === undefined ? [] : [StorageService, BlockService]),
-    ...(parts.remoteExecution === undefined ? [] : remoteExecutionServices),
-    ...(parts.streams === undefined ? [] : [StreamService]),
+    ...(deps.accounts === undefined ? [] : [AccountService]),
+    ...(deps.kv === undefined ? [] : [MetaService]),
+    ...(deps.cluster === undefined ? [] : [ClusterService]),
+    ...(deps.events === undefined ? [] : [EventService]),
+    ...(deps.members === undefined ? [] : [MemberService]),
+    ...(deps.retention === undefined ? [] : [RetentionService]),
+    ...(deps.scrub === undefined ? [] : [ScrubService]),
+    ...(deps.agent === undefined ? [] : [AgentService]),
+    ...(deps.numberedFiles === undefined ? [] : [StorageService, BlockService]),
+    ...(deps.remoteExecution === undefined ? [] : remoteExecutionServices),
+    ...(deps.streams === undefined ? [] : [StreamService]),
     Health,
     ServerReflection,
     ServerReflectionAlpha,
   ]);
   const { serviceNames } = catalog;
   return (router) => {
-    if (parts.accounts !== undefined) {
-      router.service(AccountService, accountService({ ...parts.accounts, clock: parts.clock }), asText);
+    if (deps.accounts !== undefined) {
+      router.service(AccountService, accountService({ ...deps.accounts, clock: deps.clock }), asText);
     }
-    if (parts.cluster !== undefined) {
-      router.service(ClusterService, clusterService({ ...parts, ...parts.cluster }), asText);
+    if (deps.cluster !== undefined) {
+      router.service(ClusterService, clusterService({ ...deps, ...deps.cluster }), asText);
     }
-    if (parts.events !== undefined) router.service(EventService, eventService({ ...parts, ...parts.events }), asText);
-    if (parts.members !== undefined) router.service(MemberService, memberService(parts.members), asText);
-    if (parts.kv !== undefined) router.service(MetaService, metaService({ ...parts, kv: parts.kv }), asText);
-    if (parts.retention !== undefined) {
-      router.service(RetentionService, retentionService({ ...parts, ...parts.retention }), asText);
+    if (deps.events !== undefined) router.service(EventService, eventService({ ...deps, ...deps.events }), asText);
+    if (deps.members !== undefined) router.service(MemberService, memberService(deps.members), asText);
+    if (deps.kv !== undefined) router.service(MetaService, metaService({ ...deps, kv: deps.kv }), asText);
+    if (deps.retention !== undefined) {
+      router.service(RetentionService, retentionService({ ...deps, ...deps.retention }), asText);
     }
-    if (parts.scrub !== undefined) {
-      router.service(ScrubService, scrubService({ ...parts, ...parts.scrub }), asText);
+    if (deps.scrub !== undefined) {
+      router.service(ScrubService, scrubService({ ...deps, ...deps.scrub }), asText);
     }
-    if (parts.numberedFiles !== undefined) {
-      router.service(StorageService, storageService({ ...parts, numberedFiles: parts.numberedFiles }));
-      router.service(BlockService, blockService(parts.numberedFiles), asText);
+    if (deps.numberedFiles !== undefined) {
+      router.service(StorageService, storageService({ ...deps, numberedFiles: deps.numberedFiles }));
+      router.service(BlockService, blockService(deps.numberedFiles), asText);
     }
-    if (parts.remoteExecution !== undefined) addRemoteExecution(router, parts.remoteExecution, parts);
-    if (parts.streams !== undefined) {
-      router.service(StreamService, streamService({ ...parts, streams: parts.streams }));
+    if (deps.remoteExecution !== undefined) addRemoteExecution(router, deps.remoteExecution, deps);
+    if (deps.streams !== undefined) {
+      router.service(StreamService, streamService({ ...deps, streams: deps.streams }));
     }
-    if (parts.agent !== undefined) {
-      router.service(AgentService, agentService({ ...parts.agent, serving: parts.serving }));
+    if (deps.agent !== undefined) {
+      router.service(AgentService, agentService({ ...deps.agent, serving: deps.serving }));
     }
     router
-      .service(ContentAddressableStorage, casService(parts))
-      .service(Transport, transportService(parts))
-      .service(BlobService, blobService(parts))
-      .service(TreeService, treeService(parts), asText)
-      .service(Health, healthService({ serving: parts.serving, serviceNames }))
+      .service(ContentAddressableStorage, casService(deps))
+      .service(Transport, transportService(deps))
+      .service(BlobService, blobService(deps))
+      .service(TreeService, treeService(deps), asText)
+      .service(Health, healthService({ serving: deps.serving, serviceNames }))
       .service(ServerReflection, reflectionService(catalog), asText)
       .service(ServerReflectionAlpha, reflectionServiceAlpha(catalog), asText);
   };

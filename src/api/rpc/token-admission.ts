@@ -8,10 +8,10 @@ import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Gate } from '../auth/authorizer.js';
 import { needOfMethod } from '../auth/method-permissions.js';
 import { everybody } from '../auth/principal.js';
-import type { Admission, RpcParts } from './call/rpc-deps.js';
+import type { Admission, RpcDeps } from './call/rpc-deps.js';
 import { looksLikeToken } from './call/transport-tokens.js';
 
-export interface AdmissionParts extends Pick<RpcParts, 'tokens' | 'tokenHolders'> {
+export interface AdmissionDeps extends Pick<RpcDeps, 'tokens' | 'tokenHolders'> {
   readonly gate: Gate;
   /** `required`: Transport calls without a good token are refused. `optional`: unknown tokens are ignored and counted. */
   readonly transportTokens: 'optional' | 'required';
@@ -22,33 +22,33 @@ type Header = Pick<Headers, 'get'>;
 const tokenHeader = 'x-cairn-transport-token';
 
 /** Admits calls as the gate does, and fails as it does. `unauthenticated` and `overloaded` may also be about transport tokens. */
-export function admission(parts: AdmissionParts): Admission {
-  const { gate, transportTokens } = parts;
+export function admission(deps: AdmissionDeps): Admission {
+  const { gate, transportTokens } = deps;
   return (method, header, caller, session) => {
     const presentsNothing = caller.authorization === undefined && header.get(tokenHeader) === null;
     if (presentsNothing && transportTokens === 'optional' && gate.isOpen()) return everybody;
-    return admit(parts, method, header, caller, session);
+    return admit(deps, method, header, caller, session);
   };
 }
 
 function admit(
-  parts: AdmissionParts,
+  deps: AdmissionDeps,
   ...[method, header, caller, session]: Parameters<Admission>
 ): ReturnType<Admission> {
   const need = needOfMethod(method);
-  if (!method.startsWith(`${Transport.typeName}/`)) return parts.gate.admit(caller, need);
-  const token = redeemToken(parts, header, session);
+  if (!method.startsWith(`${Transport.typeName}/`)) return deps.gate.admit(caller, need);
+  const token = redeemToken(deps, header, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
-  if (presentsAccount) return parts.gate.admit(caller, need);
-  const holder = token === undefined ? undefined : parts.tokenHolders.holder(token, session);
-  return parts.gate.admit(holder ?? { ...caller, authorization: undefined }, need);
+  if (presentsAccount) return deps.gate.admit(caller, need);
+  const holder = token === undefined ? undefined : deps.tokenHolders.holder(token, session);
+  return deps.gate.admit(holder ?? { ...caller, authorization: undefined }, need);
 }
 
 /**
  * The token, when it is good. `unauthenticated` when tokens are required and this one is absent, foreign, expired or spent.
  * The session is the HTTP/2 session the call came on, and becomes the token's owner.
  */
-function redeemToken({ tokens, transportTokens }: AdmissionParts, header: Header, session: object | undefined) {
+function redeemToken({ tokens, transportTokens }: AdmissionDeps, header: Header, session: object | undefined) {
   const required = transportTokens === 'required';
   const token = presentedToken(header);
   if (token === undefined) {

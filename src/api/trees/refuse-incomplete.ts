@@ -6,14 +6,14 @@ import { CairnError } from '../../base/errors.js';
 import type { CompleteTrees } from './complete-trees.js';
 import { missingTreeBlobs } from './missing-tree-blobs.js';
 
-export interface TreeCheckParts {
+export interface TreeCheckDeps {
   readonly store: BlobStore;
   readonly completeTrees?: CompleteTrees | undefined;
 }
 
 /** `failed_precondition` unless every blob of the tree is here. */
 export async function refuseIncomplete(
-  { store, completeTrees }: TreeCheckParts,
+  { store, completeTrees }: TreeCheckDeps,
   tree: BlobHash,
   signal: AbortSignal,
 ): Promise<void> {

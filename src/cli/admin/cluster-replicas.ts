@@ -17,7 +17,7 @@ import type { KvStore } from '../../meta/kv.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { acceptLoss, type LostCopiesParts, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import { acceptLoss, type LostCopiesDeps, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
 import { loseStore } from '../../store/replicated/placement/lost-store.js';
 import { possibleCopies } from '../../store/replicated/placement/placement-target.js';
 import type { CommandContext } from '../command/command-context.js';
@@ -26,7 +26,7 @@ import { count, formatBytes } from '../terminal/format.js';
 
 interface Copies {
   readonly kv: KvStore;
-  readonly parts: LostCopiesParts;
+  readonly deps: LostCopiesDeps;
   readonly nodes: Nodes;
   readonly rows: FollowedRows;
 }
@@ -37,7 +37,7 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
   const nodes = new Nodes({ kv, rows, clock, random: systemRandom });
   const map = new FollowedMap({ self: '', rows, nodes });
   try {
-    await work({ kv, parts: { kv, map, clock, random: systemRandom }, nodes, rows });
+    await work({ kv, deps: { kv, map, clock, random: systemRandom }, nodes, rows });
   } finally {
     map.close();
     nodes.close();
@@ -48,7 +48,7 @@ async function withCopies({ client, clock }: CommandContext, work: (copies: Copi
 /** Says how far the drain of a node is. With `wait` it returns when the node is empty, and fails when the drain cannot finish. */
 export async function reportDrain(context: CommandContext, nodeId: string, wait: boolean): Promise<void> {
   const { clock, signal, note } = context;
-  await withCopies(context, async ({ parts: { map }, nodes, rows }) => {
+  await withCopies(context, async ({ deps: { map }, nodes, rows }) => {
     for (let told: number | undefined; ; await sleep(clock, limits.drainCheckMilliseconds, signal)) {
       refuseWhenCanceled(signal);
       const node = nodes.find(nodeId);
@@ -78,11 +78,11 @@ export async function reportDrain(context: CommandContext, nodeId: string, wait:
 /** `failed_precondition` while the node is online, or has blobs that no other node has. */
 export async function forgetNode(context: CommandContext, nodeId: string): Promise<void> {
   await withCopies(context, async (copies) => {
-    const { parts, nodes } = copies;
+    const { deps, nodes } = copies;
     refuseOnline(nodes, nodeId);
     const isKnown = (name: string) => nodes.find(name) !== undefined;
-    const lostWithout = lostGroups(parts, (name) => name !== nodeId && isKnown(name));
-    if (parts.map.placementRevision > 0 && lostWithout.length > lostGroups(parts, isKnown).length) {
+    const lostWithout = lostGroups(deps, (name) => name !== nodeId && isKnown(name));
+    if (deps.map.placementRevision > 0 && lostWithout.length > lostGroups(deps, isKnown).length) {
       throw new CairnError(
         'failed_precondition',
         `${nodeId} may have the last replicas of some blobs: start it and drain it, or run \`cairn cluster replace ${nodeId}\` if it is lost`,
@@ -101,9 +101,9 @@ function refuseOnline(nodes: Nodes, nodeId: string): void {
 }
 
 /** Warns if too few nodes are left to take over the replicas of the one that was removed. */
-function warnOfFewerReplicas({ clock, note }: CommandContext, { parts, nodes, rows }: Copies, removed: string): void {
+function warnOfFewerReplicas({ clock, note }: CommandContext, { deps, nodes, rows }: Copies, removed: string): void {
   const wanted = settingsIn(rows)?.replicas;
-  if (wanted === undefined || parts.map.placementRevision === 0) return;
+  if (wanted === undefined || deps.map.placementRevision === 0) return;
   const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
   const replicas = possibleCopies({ nodes: others, copies: wanted });
   if (replicas >= wanted) return;
@@ -113,10 +113,10 @@ function warnOfFewerReplicas({ clock, note }: CommandContext, { parts, nodes, ro
 /** May be repeated after a failure. `failed_precondition` while the node is there. */
 export async function replaceNode(context: CommandContext, nodeId: string): Promise<void> {
   await withCopies(context, async (copies) => {
-    const { kv, parts, nodes } = copies;
+    const { kv, deps, nodes } = copies;
     refuseOnline(nodes, nodeId);
     const members = await context.client.members();
-    await untilCommitted(parts, async () => {
+    await untilCommitted(deps, async () => {
       try {
         await members.remove(nodeId);
       } catch (error) {
@@ -161,25 +161,25 @@ export async function mendBlobs(context: CommandContext, digests: readonly strin
 /** Without `yes` it only says how much is lost, as an error. */
 export async function acceptLosses(context: CommandContext, yes: boolean): Promise<void> {
   const { output, json, clock } = context;
-  await withCopies(context, async ({ parts, nodes }) => {
+  await withCopies(context, async ({ deps, nodes }) => {
     const isKnown = (nodeId: string) => nodes.find(nodeId) !== undefined;
-    const lost = lostGroups(parts, isKnown).length;
-    const { groups } = parts.map.placement;
-    const each = await meanGroup(context, parts);
+    const lost = lostGroups(deps, isKnown).length;
+    const { groups } = deps.map.placement;
+    const each = await meanGroup(context, deps);
     const [blobs, bytes] = [Math.round(lost * each.blobs), Math.round(lost * each.bytes)];
     const loss = `${lost} of ${groups.length} groups, about ${count(blobs, 'blob', 'blobs')} (${formatBytes(bytes)})`;
     if (lost > 0 && !yes) {
       const message = `too many nodes are gone for good that had these: ${loss}; --yes goes on with what others have of them`;
       throw new CairnError('failed_precondition', message);
     }
-    await acceptLoss(parts, isKnown, dataNodes(nodes.list(), clock.now()));
+    await acceptLoss(deps, isKnown, dataNodes(nodes.list(), clock.now()));
     if (json) output.line(JSON.stringify({ groups: groups.length, lostGroups: lost, blobs, bytes }));
     else output.line(lost === 0 ? 'nothing is lost for good' : `given up: what nobody has of ${loss}`);
   });
 }
 
 /** What a group has, judging by the nodes that are there. */
-async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostCopiesParts, 'map'>) {
+async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostCopiesDeps, 'map'>) {
   const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
   const names = new Set(nodes.map(({ nodeId }) => nodeId));
   const kept = map.placement.groups.flatMap(({ replicas }) => replicas).filter((nodeId) => names.has(nodeId)).length;

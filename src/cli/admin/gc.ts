@@ -1,7 +1,7 @@
 // cairn gc: deletes chunks and manifests that no file needs any more, which the server does by itself, too.
 
 import type { Command } from 'commander';
-import type { CollectedParts } from '../../client/services/retention-client.js';
+import type { CollectedDeps } from '../../client/services/retention-client.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
@@ -30,7 +30,7 @@ async function gc(
   { client, signal, json, output }: CommandContext,
   { trustMetadata, evictUnclassified }: GcFlags,
 ): Promise<void> {
-  let collected: CollectedParts = { blobs: 0, bytes: 0 };
+  let collected: CollectedDeps = { blobs: 0, bytes: 0 };
   for await (const step of (await client.retention()).collect({ trustMetadata, evictUnclassified, signal }))
     collected = step;
   const { blobs, bytes } = collected;

@@ -1,7 +1,7 @@
 // Copies all blobs that one server has, and another lacks. Parts stay parts. Nothing is sent twice, so a copy that was broken off goes on
 // where it was.
 
-import { type BlobReader, type Copied, type CopyParts, copyBlobs } from '../../backup/copy-blobs.js';
+import { type BlobReader, type Copied, type CopyDeps, copyBlobs } from '../../backup/copy-blobs.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -21,7 +21,7 @@ export function readerAt(client: CairnClient, signal: AbortSignal): BlobReader {
 export async function moveBlobs(
   from: CairnClient,
   to: CairnClient,
-  { signal, progress }: Pick<CopyParts, 'progress'> & { readonly signal: AbortSignal },
+  { signal, progress }: Pick<CopyDeps, 'progress'> & { readonly signal: AbortSignal },
 ): Promise<Copied> {
   const copy = {
     ...{ from: readerAt(from, signal), to: new RemoteStore({ client: to, durability: 'disk' }), signal, progress },
@@ -31,8 +31,8 @@ export async function moveBlobs(
     },
   };
   const kept = await copyBlobs({ ...copy, part: undefined }, keptBlobs(from, signal));
-  const parts = await copyBlobs({ ...copy, part: true }, from.list({ partsOnly: true, signal }));
-  return { blobs: kept.blobs + parts.blobs, bytes: kept.bytes + parts.bytes };
+  const deps = await copyBlobs({ ...copy, part: true }, from.list({ partsOnly: true, signal }));
+  return { blobs: kept.blobs + deps.blobs, bytes: kept.bytes + deps.bytes };
 }
 
 export async function* keptBlobs(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {

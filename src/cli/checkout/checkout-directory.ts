@@ -83,7 +83,7 @@ export async function checkoutInto(
   }
 }
 
-interface CheckoutParts {
+interface CheckoutDeps {
   readonly context: CommandContext;
   /** Undefined in a dry run if the directory does not exist. */
   readonly root: SafeDirectory | undefined;
@@ -105,8 +105,8 @@ class Checkout {
   /** Paths at which something stayed that the tree does not have, or has differently. */
   readonly #kept = new Set<string>();
 
-  constructor(private readonly parts: CheckoutParts) {
-    const { context, concurrency, flags, reader, record } = parts;
+  constructor(private readonly deps: CheckoutDeps) {
+    const { context, concurrency, flags, reader, record } = deps;
     const { itemCount: entries, fileBytes: bytes } = reader;
     const counts = {
       written: 0,
@@ -139,7 +139,7 @@ class Checkout {
   }
 
   async run(): Promise<void> {
-    const { context, root, flags, record, items } = this.parts;
+    const { context, root, flags, record, items } = this.deps;
     const onExcluded = (item: TreeItem) => {
       this.sum.excluded++;
       if (item.kind === 'file') this.#progress.advance(item.digest.size);
@@ -184,7 +184,7 @@ class Checkout {
 
   #unlessSpared(found: Extra, verdict: Verdict): Verdict {
     try {
-      if (!this.parts.spared.isAtOrBelow(found)) return verdict;
+      if (!this.deps.spared.isAtOrBelow(found)) return verdict;
     } catch {
       // A directory that cannot be searched may hold excluded entries.
     }
@@ -204,7 +204,7 @@ class Checkout {
     path: string,
     existing: EntryKind | undefined,
   ): Promise<SafeDirectory | undefined> {
-    const { dryRun } = this.parts.flags;
+    const { dryRun } = this.deps.flags;
     try {
       if (existing === 'directory') return dryRun ? parent.openChild(name) : parent.openChildByForce(name);
       if (existing !== undefined) {
@@ -217,7 +217,7 @@ class Checkout {
         if (dryRun) this.#tell('replace', path);
       }
       if (dryRun) return undefined;
-      await this.parts.record.begin();
+      await this.deps.record.begin();
       parent.makeWritable();
       if (existing !== undefined) parent.remove(name);
       return parent.makeChild(name);
@@ -229,7 +229,7 @@ class Checkout {
 
   async #settle(place: Place, found: Examined, verdict: Verdict | undefined): Promise<void> {
     const { item, name, directory, existing } = place;
-    const { dryRun } = this.parts.flags;
+    const { dryRun } = this.deps.flags;
     const differences = 'failure' in found ? (['content'] as const) : found;
     const attribute = attributeOf(differences);
     if (directory === undefined && (!dryRun || isAtOrBelow(item.path, this.#kept))) {
@@ -252,9 +252,9 @@ class Checkout {
       if (attribute === undefined) this.#wrote(item);
       else this.sum[`${attribute}sChanged`]++;
     } else if (directory !== undefined) {
-      await this.parts.record.begin();
+      await this.deps.record.begin();
       // An empty stamp: nothing may be there, in case somebody has put something there since.
-      const replaces = this.parts.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
+      const replaces = this.deps.flags.force ? undefined : existing === undefined ? '' : verdict?.stamp;
       if (item.kind === 'symlink') this.#placeSymlink(item, name, directory, replaces);
       else if (item.kind === 'file') {
         if (attribute === undefined || !changeAttributes(directory.path, name, item, replaces)) {
@@ -283,8 +283,8 @@ class Checkout {
 
   async #settleExtra(extra: Extra): Promise<void> {
     const { directory, name, path, kind } = extra;
-    const { spared } = this.parts;
-    const { dryRun, delete: removes = false } = this.parts.flags;
+    const { spared } = this.deps;
+    const { dryRun, delete: removes = false } = this.deps.flags;
     const isLeftover = typeof name === 'string' && isTemporaryName(name) && kind !== 'directory';
     try {
       if (removes && !isLeftover && spared.isAtOrBelow(extra)) {
@@ -298,7 +298,7 @@ class Checkout {
       if (dryRun) {
         if (removes && !isLeftover) this.#tell('remove', path);
       } else if (isLeftover || removes) {
-        await this.parts.record.begin();
+        await this.deps.record.begin();
         directory.makeWritable();
         directory.remove(name);
       }
@@ -327,16 +327,16 @@ class Checkout {
       ? 'it is excluded, or holds excluded entries; see --delete-excluded'
       : 'it was put there or edited by somebody else; --force replaces it';
     const message = `${formatPath(path)} stays as it is: ${why}`;
-    this.parts.context.fail(new CairnError('failed_precondition', message), { path });
+    this.deps.context.fail(new CairnError('failed_precondition', message), { path });
   }
 
   #tellKept(): void {
     const more = this.sum.kept - limits.keptPathsShownCountMax;
-    if (more > 0) this.parts.context.note(`${count(more, 'more entry stays', 'more entries stay')} as they are`);
+    if (more > 0) this.deps.context.note(`${count(more, 'more entry stays', 'more entries stay')} as they are`);
   }
 
   #tell(action: 'write' | 'replace' | 'mode' | 'time' | 'remove', path: string): void {
-    const { json, output } = this.parts.context;
+    const { json, output } = this.deps.context;
     output.line(json ? JSON.stringify({ action, path }) : `${action} ${formatPath(path)}`);
   }
 
@@ -345,7 +345,7 @@ class Checkout {
     const failure = unwritable(formatPath(path), error);
     if (failure.code === 'no_space') throw failure;
     this.#kept.add(path);
-    this.parts.context.fail(failure, { path });
+    this.deps.context.fail(failure, { path });
   }
 }
 

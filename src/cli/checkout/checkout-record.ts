@@ -10,7 +10,7 @@ import type { CairnClient } from '../../client/cairn-client.js';
 import type { TreeItem } from '../../format/tree/tree-item.js';
 import { FileMemory, type MemoryEntry, memoryPath, writeMemory } from '../sync/file-memory.js';
 
-export interface CheckoutRecordParts {
+export interface CheckoutRecordDeps {
   readonly client: CairnClient;
   readonly signal: AbortSignal;
   /** The real path of the directory. */
@@ -35,10 +35,10 @@ export class CheckoutRecord {
   #tree: readonly MemoryEntry[] = [];
   #hasBegun = false;
 
-  constructor(private readonly parts: CheckoutRecordParts) {
-    const synced = memoryPath(parts.directory);
+  constructor(private readonly deps: CheckoutRecordDeps) {
+    const synced = memoryPath(deps.directory);
     this.#file = join(dirname(synced), '../checkout', basename(synced));
-    this.#before = FileMemory.read(this.#file, parts.directory);
+    this.#before = FileMemory.read(this.#file, deps.directory);
   }
 
   async has(path: string, content: string): Promise<boolean> {
@@ -51,7 +51,7 @@ export class CheckoutRecord {
     if (this.#hasBegun) return;
     this.#hasBegun = true;
     const tree: MemoryEntry[] = [];
-    for await (const item of this.parts.items()) tree.push({ item, stats: undefined, isReliable: false });
+    for await (const item of this.deps.items()) tree.push({ item, stats: undefined, isReliable: false });
     this.#tree = tree;
     const now = new Set(tree.map(({ item }) => keyOf(item)));
     this.#earlier = entriesOf(this.#before).filter(({ item }) => !now.has(keyOf(item)));
@@ -64,7 +64,7 @@ export class CheckoutRecord {
    */
   async finish(kept: ReadonlySet<string>): Promise<void> {
     const last = this.#before?.tree;
-    if (!this.#hasBegun && last !== undefined && hashesEqual(last, this.parts.tree)) return;
+    if (!this.#hasBegun && last !== undefined && hashesEqual(last, this.deps.tree)) return;
     await this.begin();
     const rest = this.#earlier.filter(({ item }) => isAtOrBelow(item.path, kept));
     if (rest.length < this.#earlier.length) this.#write([...this.#tree, ...rest]);
@@ -76,7 +76,7 @@ export class CheckoutRecord {
   }
 
   async #synced(): Promise<readonly MemoryEntry[]> {
-    const { client, signal, directory } = this.parts;
+    const { client, signal, directory } = this.deps;
     const memory = FileMemory.read(memoryPath(directory), directory);
     if (memory?.tree === undefined) return [];
     try {
@@ -89,11 +89,9 @@ export class CheckoutRecord {
 
   #write(entries: readonly MemoryEntry[]): void {
     try {
-      writeMemory(this.#file, { directory: this.parts.directory, tree: this.parts.tree, entries });
+      writeMemory(this.#file, { directory: this.deps.directory, tree: this.deps.tree, entries });
     } catch (error) {
-      this.parts.onWarning(
-        `cannot remember what is written here, so that the next checkout may want --force: ${error}`,
-      );
+      this.deps.onWarning(`cannot remember what is written here, so that the next checkout may want --force: ${error}`);
     }
   }
 }

@@ -29,7 +29,7 @@ export interface Wanted {
   readonly replaces: string | undefined;
 }
 
-export interface CheckoutWriterParts {
+export interface CheckoutWriterDeps {
   readonly client: CairnClient;
   readonly workers: EntryWorkers;
   /** The number of concurrent transfers. */
@@ -56,9 +56,9 @@ export class CheckoutWriter {
   #batchBytes = 0;
   #batchFiles = 0;
 
-  constructor(private readonly parts: CheckoutWriterParts) {
-    this.#transfers = new Slots(parts.concurrency);
-    this.#placing = new Slots(parts.workers.threads + 1);
+  constructor(private readonly deps: CheckoutWriterDeps) {
+    this.#transfers = new Slots(deps.concurrency);
+    this.#placing = new Slots(deps.workers.threads + 1);
   }
 
   /** Resolves when there is room for more. Rejects with the error that ended the whole checkout. */
@@ -125,8 +125,8 @@ export class CheckoutWriter {
       }
       at += blob.length;
     }
-    if (this.parts.signal.aborted) throw new CairnError('canceled', 'canceled');
-    for (const [i, placed] of (await this.parts.workers.place({ files, bytes })).entries()) {
+    if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
+    for (const [i, placed] of (await this.deps.workers.place({ files, bytes })).entries()) {
       if (placed === undefined) this.#placed(wanted[i]!);
       else this.#fail(wanted[i]!, new CairnError(placed.code, placed.message));
     }
@@ -134,7 +134,7 @@ export class CheckoutWriter {
 
   /** For each content of the batch its verified bytes, or undefined if its files have failed. */
   async #fetch(batch: readonly Equals[]): Promise<(Uint8Array | undefined)[]> {
-    const { client, signal } = this.parts;
+    const { client, signal } = this.deps;
     try {
       const digests = batch.map(({ digest }) => digest);
       const blobs = await client.readBatch(digests, { signal });
@@ -163,7 +163,7 @@ export class CheckoutWriter {
     try {
       const file = await open(path, newFileFlags, fileMode(item));
       try {
-        for await (const piece of this.parts.client.get(item.digest, { signal: this.parts.signal })) {
+        for await (const piece of this.deps.client.get(item.digest, { signal: this.deps.signal })) {
           for (let at = 0; at < piece.length; ) at += (await file.write(piece, at)).bytesWritten;
         }
         setTime(file.fd, item);
@@ -174,7 +174,7 @@ export class CheckoutWriter {
       moveInto(directory.path, temporary, name, replaces);
     } catch (error) {
       removeTemporary(directory.path, temporary);
-      if (this.parts.signal.aborted) throw new CairnError('canceled', 'canceled');
+      if (this.deps.signal.aborted) throw new CairnError('canceled', 'canceled');
       const ofServer = !isFetched && error instanceof CairnError;
       this.#fail(wanted, ofServer ? unfetched(item, error) : unwritable(formatPath(item.path), error));
       return;
@@ -194,7 +194,7 @@ export class CheckoutWriter {
 
   #placed({ item, directory }: Wanted): void {
     directory.release();
-    this.parts.onPlaced(item);
+    this.deps.onPlaced(item);
   }
 
   #failEquals({ files }: Equals, error: CairnError): void {
@@ -205,7 +205,7 @@ export class CheckoutWriter {
   #fail({ item, directory }: Wanted, error: CairnError): void {
     directory.release();
     if (!failsAlone.has(error.code)) throw error;
-    this.parts.onFailed(item, error);
+    this.deps.onFailed(item, error);
   }
 }
 

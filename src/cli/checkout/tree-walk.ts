@@ -32,7 +32,7 @@ export type Step =
   /** Many directories are open: the receiver must finish all earlier steps and release their directories before it goes on. */
   | 'pause';
 
-export interface WalkParts {
+export interface WalkDeps {
   /** Undefined if there is no directory: then everything is missing. */
   readonly root: SafeDirectory | undefined;
   /** Whether the file system treats names that differ only in case as one. */
@@ -63,25 +63,25 @@ interface Level {
   readonly spellings: ReadonlyMap<string, string>;
 }
 
-export async function* walkBeside(items: AsyncIterable<TreeItem>, parts: WalkParts): AsyncGenerator<Step> {
-  const levels = [openLevel('', parts.root?.retain(), parts.foldsCase)];
+export async function* walkBeside(items: AsyncIterable<TreeItem>, deps: WalkDeps): AsyncGenerator<Step> {
+  const levels = [openLevel('', deps.root?.retain(), deps.foldsCase)];
   for await (const item of items) {
     let level = levels.at(-1)!;
     for (; !item.path.startsWith(level.prefix); level = levels.at(-1)!) yield* leave(levels.pop()!);
     let slash = item.path.indexOf('/', level.prefix.length);
     for (; slash >= 0; slash = item.path.indexOf('/', level.prefix.length)) {
       if (SafeDirectory.openCount >= limits.openDirectoriesCountMax) yield 'pause';
-      level = (await enter(level, item.path.slice(level.prefix.length, slash), parts)).level;
+      level = (await enter(level, item.path.slice(level.prefix.length, slash), deps)).level;
       levels.push(level);
     }
     const name = item.path.slice(level.prefix.length);
     if (item.kind === 'directory') {
       if (SafeDirectory.openCount >= limits.openDirectoriesCountMax) yield 'pause';
-      const { level: inside, existing } = await enter(level, name, parts);
+      const { level: inside, existing } = await enter(level, name, deps);
       levels.push(inside);
       yield { place: { item, name, directory: inside.directory?.retain(), existing } };
     } else {
-      const existing = claim(level, name, parts);
+      const existing = claim(level, name, deps);
       const directory = existing === 'clash' ? undefined : level.directory?.retain();
       yield { place: { item, name, directory, existing: existing === 'clash' ? undefined : existing } };
     }
@@ -98,19 +98,19 @@ function openLevel(prefix: string, directory: SafeDirectory | undefined, foldsCa
 async function enter(
   parent: Level,
   name: string,
-  parts: WalkParts,
+  deps: WalkDeps,
 ): Promise<{ level: Level; existing: EntryKind | undefined }> {
   const path = parent.prefix + name;
-  const existing = claim(parent, name, parts);
+  const existing = claim(parent, name, deps);
   if (existing === 'clash' || parent.directory === undefined) {
-    return { level: openLevel(`${path}/`, undefined, parts.foldsCase), existing: undefined };
+    return { level: openLevel(`${path}/`, undefined, deps.foldsCase), existing: undefined };
   }
-  const directory = await parts.enter(parent.directory, name, path, existing);
-  return { level: openLevel(`${path}/`, directory, parts.foldsCase), existing };
+  const directory = await deps.enter(parent.directory, name, path, existing);
+  return { level: openLevel(`${path}/`, directory, deps.foldsCase), existing };
 }
 
 /** The kind of what has the name, which is thereby met. `clash` if an earlier entry has the same name to the file system. */
-function claim(level: Level, name: string, { foldsCase, respell, fail }: WalkParts): EntryKind | 'clash' | undefined {
+function claim(level: Level, name: string, { foldsCase, respell, fail }: WalkDeps): EntryKind | 'clash' | undefined {
   if (foldsCase && level.directory !== undefined) {
     const folded = foldName(name);
     const other = level.met.get(folded);

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const cairn = fileURLToPath(new URL('../../../bin/cairn', import.meta.url));
 
-export interface DemoTreesParts {
+export interface DemoTreesDeps {
   /** The server's address. */
   readonly url: string;
   /** Files to play with; only read. */
@@ -19,7 +19,7 @@ export interface DemoTreesParts {
   readonly say: (line: string) => void;
 }
 
-export async function demoTrees({ url, source, scratch, say }: DemoTreesParts): Promise<void> {
+export async function demoTrees({ url, source, scratch, say }: DemoTreesDeps): Promise<void> {
   const env = { ...process.env, CAIRN_SERVER: url, XDG_CACHE_HOME: join(scratch, 'cache') };
   const here = (text: string) => text.replaceAll(`${scratch}/`, '');
   /** Shows a command, runs it, shows what it prints, and returns its standard output. */

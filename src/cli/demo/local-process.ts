@@ -16,7 +16,7 @@ export interface LocalProcess {
   thaw(): void;
 }
 
-export interface LocalProcessParts {
+export interface LocalProcessDeps {
   readonly url: string;
   readonly command: readonly string[];
   readonly directory?: string | undefined;
@@ -31,7 +31,7 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-export function localProcess({ url, command, directory, variables, isServing }: LocalProcessParts): LocalProcess {
+export function localProcess({ url, command, directory, variables, isServing }: LocalProcessDeps): LocalProcess {
   const [program, ...args] = command;
   let child: ChildProcess | undefined;
   return {
@@ -76,7 +76,7 @@ export function localProcess({ url, command, directory, variables, isServing }: 
 export function cairnServer(
   program: string,
   name: string,
-  { port, directory, flags, variables }: CairnServerParts,
+  { port, directory, flags, variables }: CairnServerDeps,
 ): LocalProcess {
   const url = `http://127.0.0.1:${port}`;
   const own = ['--node-id', name, '--data', join(directory, name), '--listen', `127.0.0.1:${port}`];
@@ -84,7 +84,7 @@ export function cairnServer(
   return localProcess({ url, command, variables, isServing: async () => (await ask(`${url}/healthz`)) !== '' });
 }
 
-interface CairnServerParts extends Pick<LocalProcessParts, 'variables'> {
+interface CairnServerDeps extends Pick<LocalProcessDeps, 'variables'> {
   readonly port: number;
   readonly directory: string;
   readonly flags: readonly string[];

@@ -8,7 +8,7 @@ import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
-import { type SyncParts, type SyncResult, syncDirectory } from './sync-run.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 export interface NamedSync {
   readonly result: SyncResult;
@@ -17,13 +17,13 @@ export interface NamedSync {
 }
 
 /** The `last` tree is not named again: somebody else may have given the name to another tree by now. */
-export async function syncWithName(parts: SyncParts, name: string, last: BlobHash | undefined): Promise<NamedSync> {
-  const { client, signal } = parts;
+export async function syncWithName(deps: SyncDeps, name: string, last: BlobHash | undefined): Promise<NamedSync> {
+  const { client, signal } = deps;
   const names = await client.namedTrees();
   for (let round = 1; ; round++) {
     const release = await holdParts(client, signal);
     try {
-      const result = await syncDirectory({ ...parts, asParts: true });
+      const result = await syncDirectory({ ...deps, asParts: true });
       const { tree } = result;
       if (last !== undefined && hashesEqual(last, tree)) return { result, named: undefined };
       try {

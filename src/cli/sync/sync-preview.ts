@@ -4,18 +4,18 @@ import { CairnError } from '../../base/errors.js';
 import type { CommandContext } from '../command/command-context.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
-import { type SyncParts, syncDirectory } from './sync-run.js';
+import { type SyncDeps, syncDirectory } from './sync-run.js';
 
 export async function previewSync(
   { json, output, note }: CommandContext,
-  parts: Omit<SyncParts, keyof Progress>,
+  deps: Omit<SyncDeps, keyof Progress>,
   { watch = false }: { readonly watch?: boolean },
 ): Promise<void> {
   if (watch) throw new CairnError('invalid_argument', '--dry-run looks once; leave out --watch');
   let uploads = 0;
   let uploadBytes = 0;
   const { files } = await syncDirectory({
-    ...parts,
+    ...deps,
     expect: () => {},
     advance: () => {},
     onPreview: (path, bytes) => {

@@ -34,7 +34,7 @@ import { type EntrySum, type Slot, SyncEntries } from './sync-entries.js';
 import type { SyncReader } from './sync-reader.js';
 import { type WalkedEntry, type WalkOptions, walk } from './walk.js';
 
-export interface SyncParts {
+export interface SyncDeps {
   readonly client: CairnClient;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -83,8 +83,8 @@ export interface SyncResult extends EntrySum {
   readonly bytesUploaded: number;
 }
 
-export function syncDirectory(parts: SyncParts): Promise<SyncResult> {
-  return new SyncRun(parts).run();
+export function syncDirectory(deps: SyncDeps): Promise<SyncResult> {
+  return new SyncRun(deps).run();
 }
 
 interface SlotItem extends PutItem {
@@ -119,10 +119,10 @@ class SyncRun {
   /** Why the server could not be asked about the remembered tree. Ends the walk, which would be in vain. */
   #failure: { readonly error: unknown } | undefined;
 
-  constructor(private readonly parts: SyncParts) {
-    this.#reliableTimes = new ReliableTimes(parts.clock, parts.writeDelay);
-    this.#memory = parts.memory === undefined ? undefined : FileMemory.read(parts.memory, parts.directory);
-    this.#entries = new SyncEntries(parts.directory, this.#memory, parts.times ?? false);
+  constructor(private readonly deps: SyncDeps) {
+    this.#reliableTimes = new ReliableTimes(deps.clock, deps.writeDelay);
+    this.#memory = deps.memory === undefined ? undefined : FileMemory.read(deps.memory, deps.directory);
+    this.#entries = new SyncEntries(deps.directory, this.#memory, deps.times ?? false);
   }
 
   async run(): Promise<SyncResult> {
@@ -140,7 +140,7 @@ class SyncRun {
       const remembered = hasRemembered && this.#entries.areRemembered() ? this.#memory?.tree : undefined;
       const tree = remembered ?? (await this.#putTree());
       this.#remember(tree);
-      for (const { path, item } of this.#changing) if (item !== undefined) this.parts.onChanged(path);
+      for (const { path, item } of this.#changing) if (item !== undefined) this.deps.onChanged(path);
       return this.#result(tree);
     } catch (error) {
       // What was read so far need not be read again by the next run.
@@ -152,7 +152,7 @@ class SyncRun {
   /** Whether the server has all of the remembered tree. */
   async #checkRemembered(): Promise<boolean> {
     const tree = this.#memory?.tree;
-    const { client, signal, asParts, copiesMin } = this.parts;
+    const { client, signal, asParts, copiesMin } = this.deps;
     // A tree may be whole, and still have too few copies of some of it.
     if (tree === undefined || copiesMin !== undefined) return false;
     try {
@@ -166,7 +166,7 @@ class SyncRun {
 
   /** Takes in what the directory holds, and yields the files that must be read, in runs. */
   async *#walk(): AsyncGenerator<readonly Slot[]> {
-    const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.parts;
+    const { directory, clock, signal, isExcluded, onDirectory, onWarning } = this.deps;
     const onProblem = (path: string, error: CairnError) => this.#problem(path, error);
     let turnEnds = clock.monotonic() + turnMilliseconds;
     let lookedAt = 0;
@@ -190,14 +190,14 @@ class SyncRun {
   #takeIn(entry: WalkedEntry): Slot | undefined {
     const { path } = entry;
     const before = this.#memory?.find(path);
-    const absolute = `${this.parts.directory}/${path}`;
+    const absolute = `${this.deps.directory}/${path}`;
     const isFile = entry.kind === 'file';
     const looksUnchanged = before !== undefined && this.#looksUnchanged(before, entry, absolute);
     if (looksUnchanged && (!isFile || this.#memory!.isReliable(before))) {
       this.#entries.add(before);
       return undefined;
     }
-    if (isFile && this.parts.last !== undefined && this.parts.isResting?.(path, absolute)) {
+    if (isFile && this.deps.last !== undefined && this.deps.isResting?.(path, absolute)) {
       this.#unread.add(path);
       return undefined;
     }
@@ -237,7 +237,7 @@ class SyncRun {
   async *#readItems(
     runs: Iterable<readonly Slot[]> | AsyncIterable<readonly Slot[]>,
   ): AsyncGenerator<SlotItem | SlotPack> {
-    const { reader, signal } = this.parts;
+    const { reader, signal } = this.deps;
     for await (const { outcomes, envelope } of reader.read(runs, signal)) {
       const slots: Slot[] = [];
       const digests: Digest[] = [];
@@ -249,9 +249,9 @@ class SyncRun {
         }
         const { digest, stats, isPacked, hasChanged } = outcome;
         this.#filesRead++;
-        this.parts.expect(digest.size);
+        this.deps.expect(digest.size);
         const { executable, readonly, mtime } = stats;
-        const modifiedAt = this.parts.times ? treeTimeOf(slot.absolute, mtime) : undefined;
+        const modifiedAt = this.deps.times ? treeTimeOf(slot.absolute, mtime) : undefined;
         slot.item = { kind: 'file', path: slot.path, digest, executable, readonly, modifiedAt };
         slot.stats = hasChanged ? undefined : stats;
         slot.isReliable = !hasChanged && this.#reliableTimes.has(stats, slot.absolute);
@@ -271,13 +271,13 @@ class SyncRun {
   }
 
   async #put(items: Iterable<SlotItem | SlotPack> | AsyncIterable<SlotItem | SlotPack>): Promise<void> {
-    const { client, signal, asParts, copiesMin, advance, onPreview } = this.parts;
+    const { client, signal, asParts, copiesMin, advance, onPreview } = this.deps;
     const options: PutManyOptions<SlotItem, SlotPack> = {
       ...{ signal, asParts, copiesMin },
       onMissing: (digest) => this.#missing.add(digestKey(digest)),
       onOutcome: ({ slot, digest }, outcome) => this.#settle(slot, digest, outcome),
       onPackOutcome: ({ slots, pack }, index, outcome) => this.#settle(slots[index], pack.digests[index]!, outcome),
-      onPackEnd: ({ pack }) => this.parts.reader.recycle(pack.envelope),
+      onPackEnd: ({ pack }) => this.deps.reader.recycle(pack.envelope),
       onSent: advance,
     };
     const { uploadedCount, uploadedBytes } = await (onPreview === undefined
@@ -288,8 +288,8 @@ class SyncRun {
   }
 
   #settle(slot: Slot | undefined, digest: Digest, outcome: PutOutcome): void {
-    if (outcome.status === 'present') this.parts.advance(digest.size);
-    if (outcome.status === 'uploaded' && slot !== undefined) this.parts.onPreview?.(slot.path, digest.size);
+    if (outcome.status === 'present') this.deps.advance(digest.size);
+    if (outcome.status === 'uploaded' && slot !== undefined) this.deps.onPreview?.(slot.path, digest.size);
     if (outcome.status !== 'failed') return;
     // A tree cannot do without any of its nodes.
     if (slot === undefined) throw outcome.error;
@@ -302,7 +302,7 @@ class SyncRun {
   async #putDoubtful(): Promise<void> {
     const files = this.#doubtful;
     if (files.length > limits.doubtfulFilesCountMax || this.#doubtfulBytes > limits.doubtfulFilesBytesMax) {
-      await this.#reliableTimes.writeOut(this.parts.directory);
+      await this.#reliableTimes.writeOut(this.deps.directory);
     }
     await this.#put(this.#readItems(inRunsOf(files, limits.syncTaskFilesCountMax)));
   }
@@ -317,7 +317,7 @@ class SyncRun {
 
   /** Sends a copy of a file that keeps changing for as long as its hashing and its sending take. */
   async #putCopy(slot: Slot): Promise<void> {
-    const { signal } = this.parts;
+    const { signal } = this.deps;
     const { absolute } = slot;
     let copy: TemporaryFile;
     try {
@@ -340,7 +340,7 @@ class SyncRun {
   }
 
   async #keepUnread(): Promise<void> {
-    const { client, last = this.#memory?.tree, signal, isExcluded } = this.parts;
+    const { client, last = this.#memory?.tree, signal, isExcluded } = this.deps;
     if (this.#unread.size === 0 || last === undefined) return;
     const kept = await keptEntries(client, last, this.#unread, signal);
     this.#entries.insert(kept.filter(({ path, kind }) => !isExcluded?.(path, kind === 'directory')));
@@ -360,7 +360,7 @@ class SyncRun {
   }
 
   #remember(tree: BlobHash | undefined): void {
-    const { memory, directory, times: hasTimes = false, onWarning, onPreview } = this.parts;
+    const { memory, directory, times: hasTimes = false, onWarning, onPreview } = this.deps;
     if (onPreview !== undefined) return;
     const isOther =
       tree !== undefined && !(isSameTree(tree, this.#memory?.tree) && this.#memory?.hasTimes === hasTimes);
@@ -396,17 +396,17 @@ class SyncRun {
 
   #problem(path: string, error: CairnError): void {
     // An error without a cause means that the entry can be read, but cannot stand in a tree.
-    if (this.parts.keepsUnread && error.cause !== undefined) {
-      if (isGone(`${this.parts.directory}/${path}`)) return;
+    if (this.deps.keepsUnread && error.cause !== undefined) {
+      if (isGone(`${this.deps.directory}/${path}`)) return;
       this.#unread.add(path);
     }
     this.#problems++;
-    this.parts.onProblem(path, error);
+    this.deps.onProblem(path, error);
   }
 }
 
 /** Only asks what is missing, and counts that as sent. */
-function askingAlone(client: CairnClient, wishes: Pick<SyncParts, 'asParts' | 'copiesMin'>): PutCalls {
+function askingAlone(client: CairnClient, wishes: Pick<SyncDeps, 'asParts' | 'copiesMin'>): PutCalls {
   return {
     missing: (digests, signal) => client.missing(digests, { signal, ...wishes }),
     batchWrite: async ({ digests }) => digests.map(() => false),

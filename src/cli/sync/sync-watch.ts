@@ -10,7 +10,7 @@ import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
-export interface KeepInSyncParts {
+export interface KeepInSyncDeps {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** The absolute path by which the user knows the directory; it may lead over links. */
@@ -36,9 +36,9 @@ const passing: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Runs until the signal is aborted, or a run fails for a reason that does not pass. The first run must succeed. */
-export async function keepInSync(parts: KeepInSyncParts): Promise<void> {
-  const { clock, signal, note } = parts;
-  const watched = new WatchedDirectories(parts);
+export async function keepInSync(deps: KeepInSyncDeps): Promise<void> {
+  const { clock, signal, note } = deps;
+  const watched = new WatchedDirectories(deps);
   let hasRun = false;
   let failures = 0;
   let told = '';
@@ -48,7 +48,7 @@ export async function keepInSync(parts: KeepInSyncParts): Promise<void> {
       let isUnfinished: boolean;
       try {
         watched.beginLook();
-        ({ isUnfinished } = await parts.run((path) => watched.add(path)));
+        ({ isUnfinished } = await deps.run((path) => watched.add(path)));
         watched.endLook();
       } catch (error) {
         const code = errorCode(error);
@@ -87,10 +87,10 @@ class WatchedDirectories {
   #wake: (() => void) | undefined;
   #mustPoll = false;
 
-  constructor(private readonly parts: KeepInSyncParts) {}
+  constructor(private readonly deps: KeepInSyncDeps) {}
 
   beginLook(): void {
-    const { name } = this.parts;
+    const { name } = this.deps;
     this.#seen = new Set();
     this.#root = undefined;
     // This look may or may not see changes from here on.
@@ -131,7 +131,7 @@ class WatchedDirectories {
       // The directory is gone or cannot be read: the look itself will report that.
       if (['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return;
       const seconds = limits.watchPollMilliseconds / 1000;
-      this.parts.note(`cannot watch every directory (${String(error)}); looking every ${seconds} s instead`);
+      this.deps.note(`cannot watch every directory (${String(error)}); looking every ${seconds} s instead`);
       this.#mustPoll = true;
       this.close();
     }
@@ -142,7 +142,7 @@ class WatchedDirectories {
    * case, or when the signal is aborted. The longer looks take, the less often they come.
    */
   async nextChange(lookMilliseconds: number, isSoon: boolean): Promise<void> {
-    const { clock, signal } = this.parts;
+    const { clock, signal } = this.deps;
     const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchLookMilliseconds;
     const hasChanged = await this.#changeWithin(
       isSoon ? between : Math.max(between, limits.watchLookRestFactor * lookMilliseconds),
@@ -161,7 +161,7 @@ class WatchedDirectories {
   }
 
   async #changeWithin(milliseconds: number): Promise<boolean> {
-    const { clock, signal } = this.parts;
+    const { clock, signal } = this.deps;
     const change = new AbortController();
     this.#wake = () => change.abort();
     if (!this.#hasChanged) await sleep(clock, milliseconds, AbortSignal.any([signal, change.signal]));
@@ -176,7 +176,7 @@ class WatchedDirectories {
 
   /** Whether a path is excluded both as a file and as a directory: it may be gone already, so that its kind is not known. */
   #isExcluded(path: string): boolean {
-    const { isExcluded } = this.parts;
+    const { isExcluded } = this.deps;
     // A watched directory may report itself, by its own name.
     if (isExcluded === undefined || path === '' || path.startsWith('../')) return false;
     return isExcluded(path, false) && isExcluded(path, true);

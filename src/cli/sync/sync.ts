@@ -23,7 +23,7 @@ import { addExcludeOptions, type ExcludeFlags, type Excludes, readExcludes } fro
 import { previewSync } from './sync-preview.js';
 import { SyncReader } from './sync-reader.js';
 import { SyncReports } from './sync-reports.js';
-import { type SyncParts, type SyncResult, syncDirectory } from './sync-run.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
 interface SyncFlags extends ExcludeFlags, CopiesFlags {
   readonly name?: string;
@@ -69,7 +69,7 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
     };
   };
   let last: BlobHash | undefined;
-  const run = async (watch?: Pick<SyncParts, 'onDirectory' | 'onChanged' | 'isResting'>) => {
+  const run = async (watch?: Pick<SyncDeps, 'onDirectory' | 'onChanged' | 'isResting'>) => {
     const isFirst = last === undefined;
     reports.beginRun();
     last = await syncOnce(context, { ...parts(), ...watch, keepsUnread: watch !== undefined, last }, flags.name);
@@ -110,22 +110,22 @@ async function sync(context: CommandContext, name: string, flags: SyncFlags): Pr
 /** Runs once. Names the tree and prints the outcome, unless the tree is the one of the last run. */
 async function syncOnce(
   context: CommandContext,
-  parts: Omit<SyncParts, keyof Progress>,
+  deps: Omit<SyncDeps, keyof Progress>,
   name: string | undefined,
 ): Promise<BlobHash> {
-  const { last } = parts;
+  const { last } = deps;
   const startedAt = context.clock.monotonic();
   const progress = context.startProgress('sync');
   try {
-    const syncParts = {
-      ...parts,
+    const syncDeps = {
+      ...deps,
       expect: (bytes: number) => progress.expect(bytes),
       advance: (bytes: number) => progress.advance(bytes),
     };
     const { result, named } =
       name === undefined
-        ? { result: await syncDirectory(syncParts), named: undefined }
-        : await syncWithName(syncParts, name, last);
+        ? { result: await syncDirectory(syncDeps), named: undefined }
+        : await syncWithName(syncDeps, name, last);
     progress.stop();
     const { tree } = result;
     const isOld = last !== undefined && hashesEqual(last, tree);

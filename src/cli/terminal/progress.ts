@@ -17,7 +17,7 @@ export interface Progress {
 
 const silent: Progress = { expect: () => {}, advance: () => {}, stop: () => {} };
 
-export interface ProgressParts {
+export interface ProgressDeps {
   readonly clock: Clock;
   readonly output: Output;
   readonly stream: NodeJS.WriteStream;
@@ -25,7 +25,7 @@ export interface ProgressParts {
   readonly into?: Output | undefined;
 }
 
-export function startProgress(label: string, { clock, output, stream, into }: ProgressParts): Progress {
+export function startProgress(label: string, { clock, output, stream, into }: ProgressDeps): Progress {
   const { TERM = 'dumb' } = process.env;
   if (!stream.isTTY || TERM === 'dumb' || into?.isTerminal) return silent;
   // Loaded here: most runs have no terminal, and loading this takes longer than many commands run.

@@ -46,7 +46,7 @@ export interface DownloadFileOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface BasicFileClientParts<Session> {
+export interface BasicFileClientDeps<Session> {
   readonly calls: FileCalls;
   readonly random: Random;
   /** `sender` is the name that the session's requests give themselves. */
@@ -60,10 +60,10 @@ type Pieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 const get = (path: string) => ({ method: 'GET', path, isIdempotent: true }) as const;
 
 export class BasicFileClient<Session extends UploadSession = UploadSession> {
-  readonly #parts: BasicFileClientParts<Session>;
+  readonly #deps: BasicFileClientDeps<Session>;
 
-  constructor(parts: BasicFileClientParts<Session>) {
-    this.#parts = parts;
+  constructor(deps: BasicFileClientDeps<Session>) {
+    this.#deps = deps;
   }
 
   /** Stores bytes, text as UTF-8, or a file of a web page, under a name. */
@@ -96,7 +96,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
 
   #resume(session: Session, content: Pieces, { onProgress, signal }: UploadFileOptions): Promise<UploadedFile> {
     // The content may stall, and does not see the signal.
-    return this.#parts.calls.pending.run(signal, (linked) =>
+    return this.#deps.calls.pending.run(signal, (linked) =>
       unlessCanceled(this.#send(session, content, { onProgress, signal: linked }), linked),
     );
   }
@@ -111,7 +111,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     const last = parts.rest();
     if (last.length > 0) await send(last);
     const stored = await session.complete(signal);
-    this.#parts.onChange?.(stored.file_id);
+    this.#deps.onChange?.(stored.file_id);
     return stored;
   }
 
@@ -120,7 +120,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     size: number,
     { contentType, ifExists, copiesMin, chunkSize, signal }: UploadFileOptions & { readonly chunkSize?: number } = {},
   ): Promise<Session> {
-    const sender = uniqueName(this.#parts.random);
+    const sender = uniqueName(this.#deps.random);
     const request = {
       ...{ file_name: stringArgument(name, 'name'), file_size: size, chunk_size: chunkSize, content_type: contentType },
       ...{ if_exists: ifExists, sender },
@@ -130,7 +130,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     const wanted = copiesMin === undefined ? headers : { ...headers, 'cairn-copies': copiesMin };
     const sent = { body, headers: wanted, signal };
     const call = { method: 'POST', path: '/api/v1/uploads', isIdempotent: true, ...sent } as const;
-    return this.#parts.openSession(await this.#parts.calls.data<SessionState>(call), sender);
+    return this.#deps.openSession(await this.#deps.calls.data<SessionState>(call), sender);
   }
 
   /**
@@ -150,21 +150,21 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
       if_exists: ifExists,
     };
     const call = { method: 'POST', path: '/api/v1/files/stored', isIdempotent: true, signal } as const;
-    const stored = await this.#parts.calls.data<FileDetails>({ ...call, ...jsonBody(request) });
-    this.#parts.onChange?.(stored.file_id);
+    const stored = await this.#deps.calls.data<FileDetails>({ ...call, ...jsonBody(request) });
+    this.#deps.onChange?.(stored.file_id);
     return stored;
   }
 
   /** One page of the uploads that are not complete. */
   async listUploadSessions({ page, pageSize }: PageQuery = {}): Promise<Session[]> {
     const path = `/api/v1/uploads${query({ page, page_size: pageSize })}`;
-    const { uploads } = await this.#parts.calls.data<{ uploads: SessionState[] }>(get(path));
-    return uploads.map((state) => this.#parts.openSession(state, uniqueName(this.#parts.random)));
+    const { uploads } = await this.#deps.calls.data<{ uploads: SessionState[] }>(get(path));
+    return uploads.map((state) => this.#deps.openSession(state, uniqueName(this.#deps.random)));
   }
 
   /** Throws `not_found` if there is no such file or version. */
   async info(fileId: string, { version }: { readonly version?: number | undefined } = {}): Promise<FileDetails> {
-    return this.#parts.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
+    return this.#deps.calls.data(get(`${filePath(fileId)}/info${query({ version })}`));
   }
 
   /** Sorted by the bytes of their names. */
@@ -175,7 +175,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
   }: PageQuery & { readonly prefix?: string | undefined } = {}): Promise<
     NumberedPage & { readonly files: readonly FileEntry[] }
   > {
-    return this.#parts.calls.data(get(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
+    return this.#deps.calls.data(get(`/api/v1/files${query({ prefix, page, page_size: pageSize })}`));
   }
 
   /** The files and folders right below a prefix, such as `photos/`, that come behind a name. A slash in names ends a folder. */
@@ -188,7 +188,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     readonly after?: string | undefined;
     readonly pageSize?: number | undefined;
   } = {}): Promise<FolderEntries> {
-    return this.#parts.calls.data(get(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
+    return this.#deps.calls.data(get(`/api/v1/folders${query({ prefix, after, page_size: pageSize })}`));
   }
 
   /** The file that has exactly this name. */
@@ -203,14 +203,14 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     { page, pageSize }: PageQuery = {},
   ): Promise<NumberedPage & { readonly versions: readonly FileDetails[] }> {
     const path = `${filePath(fileId)}/versions${query({ page, page_size: pageSize })}`;
-    return this.#parts.calls.data(get(path));
+    return this.#deps.calls.data(get(path));
   }
 
   /** Makes an earlier version the newest. */
   async restore(fileId: string, version: number): Promise<FileDetails> {
-    this.#parts.onChange?.(fileId);
+    this.#deps.onChange?.(fileId);
     const path = `${filePath(fileId)}/versions/${version}/restore`;
-    return this.#parts.calls.data({ method: 'POST', path, isIdempotent: false });
+    return this.#deps.calls.data({ method: 'POST', path, isIdempotent: false });
   }
 
   /**
@@ -228,7 +228,7 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
     for (let more = true; more; ) {
       const request = jsonBody({ ...rule, dry_run: dryRun, before });
       const call = { method: 'POST', path, isIdempotent: dryRun, ...request } as const;
-      const answer = await this.#parts.calls.data<{ versions: FileDetails[]; more: boolean }>(call);
+      const answer = await this.#deps.calls.data<{ versions: FileDetails[]; more: boolean }>(call);
       yield* answer.versions;
       before = answer.versions.at(-1)?.version;
       more = answer.more;
@@ -237,8 +237,8 @@ export class BasicFileClient<Session extends UploadSession = UploadSession> {
 
   /** Deletes a file with all its versions. Throws `not_found` if there is none. */
   async delete(fileId: string): Promise<void> {
-    this.#parts.onChange?.(fileId);
+    this.#deps.onChange?.(fileId);
     const path = filePath(fileId);
-    await this.#parts.calls.data({ method: 'DELETE', path, isIdempotent: false });
+    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: false });
   }
 }

@@ -9,24 +9,24 @@ import { type ContentInput, piecesArgument } from '../content-argument.js';
 import type { UploadFileOptions } from './basic-file-client.js';
 import type { NumberedPage, ReceivedChunk, SessionState } from './file-shapes.js';
 import type { HttpCaller } from './http-caller.js';
-import { octets, UploadSession, type UploadSessionParts } from './upload-session.js';
+import { octets, UploadSession, type UploadSessionDeps } from './upload-session.js';
 
 /** Gives the bytes of a file from `start` on. */
 export type ReadFrom = (start: number) => ContentInput;
 
-export interface ResumableSessionParts extends UploadSessionParts {
+export interface ResumableSessionDeps extends UploadSessionDeps {
   readonly calls: HttpCaller;
   readonly clock: Pick<Clock, 'monotonic'>;
 }
 
 export class ResumableSession extends UploadSession {
   readonly #calls: HttpCaller;
-  readonly #clock: ResumableSessionParts['clock'];
+  readonly #clock: ResumableSessionDeps['clock'];
 
-  constructor(parts: ResumableSessionParts, state: SessionState) {
-    super(parts, state);
-    this.#calls = parts.calls;
-    this.#clock = parts.clock;
+  constructor(deps: ResumableSessionDeps, state: SessionState) {
+    super(deps, state);
+    this.#calls = deps.calls;
+    this.#clock = deps.clock;
   }
 
   /**

@@ -15,7 +15,7 @@ export type PutCall = Omit<HttpCall, 'headers' | 'body'>;
 
 export const octets = { 'content-type': 'application/octet-stream' };
 
-export interface UploadSessionParts {
+export interface UploadSessionDeps {
   readonly calls: FileCalls;
   /** The name that this object sends under; no other object has it. */
   readonly sender: string;
@@ -24,11 +24,11 @@ export interface UploadSessionParts {
 }
 
 export class UploadSession {
-  readonly #parts: UploadSessionParts;
+  readonly #deps: UploadSessionDeps;
   #state: SessionState;
 
-  constructor(parts: UploadSessionParts, state: SessionState) {
-    this.#parts = parts;
+  constructor(deps: UploadSessionDeps, state: SessionState) {
+    this.#deps = deps;
     this.#state = state;
   }
 
@@ -72,7 +72,7 @@ export class UploadSession {
   /** Sends the next part, of any length. Throws `conflict` if another sender has sent since the state that this object knows. */
   async uploadChunk(chunk: BytesInput, signal?: AbortSignal): Promise<void> {
     const bytes = bytesArgument(chunk, 'bytes');
-    const { calls, prepare } = this.#parts;
+    const { calls, prepare } = this.#deps;
     const most = this.#state.chunk_size ?? bytes.length;
     for (let at = 0; at < bytes.length; at += most) {
       const part = bytes.subarray(at, at + most);
@@ -108,7 +108,7 @@ export class UploadSession {
         }
         standstills = this.uploadedSize > at ? 0 : standstills + 1;
         if (standstills > limits.fileStandstillsCountMax) throw error;
-        if (standstills > 0) await this.#parts.calls.pause(standstills - 1, signal);
+        if (standstills > 0) await this.#deps.calls.pause(standstills - 1, signal);
       }
     }
   }
@@ -117,12 +117,12 @@ export class UploadSession {
   #isAlone(before: SessionState['sender'], at: number): boolean {
     const { sender } = this.#state;
     // Earlier releases know of no senders.
-    return sender === undefined || sender === this.#parts.sender || (sender === before && this.uploadedSize <= at);
+    return sender === undefined || sender === this.#deps.sender || (sender === before && this.uploadedSize <= at);
   }
 
   #place(): URLSearchParams {
     const { uploaded_size, sender } = this.#state;
-    const place = new URLSearchParams({ offset: `${uploaded_size}`, sender: this.#parts.sender });
+    const place = new URLSearchParams({ offset: `${uploaded_size}`, sender: this.#deps.sender });
     if (typeof sender === 'string') place.set('after', sender);
     return place;
   }
@@ -130,18 +130,18 @@ export class UploadSession {
   /** Asks the server how far the upload is. */
   async refresh(signal?: AbortSignal): Promise<void> {
     const path = `/api/v1/uploads/${this.uploadId}`;
-    this.#state = await this.#parts.calls.data<SessionState>({ method: 'GET', path, isIdempotent: true, signal });
+    this.#state = await this.#deps.calls.data<SessionState>({ method: 'GET', path, isIdempotent: true, signal });
   }
 
   /** Makes the file. Throws `invalid_argument` while bytes are missing. */
   complete(signal?: AbortSignal): Promise<UploadedFile> {
     const path = `/api/v1/uploads/${this.uploadId}/complete`;
-    return this.#parts.calls.data<UploadedFile>({ method: 'POST', path, isIdempotent: true, signal });
+    return this.#deps.calls.data<UploadedFile>({ method: 'POST', path, isIdempotent: true, signal });
   }
 
   /** Gives the upload up. */
   async abort(): Promise<void> {
     const path = `/api/v1/uploads/${this.uploadId}`;
-    await this.#parts.calls.data({ method: 'DELETE', path, isIdempotent: true });
+    await this.#deps.calls.data({ method: 'DELETE', path, isIdempotent: true });
   }
 }

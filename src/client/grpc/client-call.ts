@@ -11,7 +11,7 @@ import { MessageReader } from './message-reader.js';
 import type { RequestEnvelopes } from './request-envelopes.js';
 import type { CallStream, Session } from './session.js';
 
-interface ClientCallParts {
+interface ClientCallDeps {
   readonly headers: OutgoingHttpHeaders;
   readonly signal: AbortSignal | undefined;
   /** How long nothing may move before the call is given up; undefined if silence only means that there is no news. */
@@ -41,8 +41,8 @@ export class ClientCall {
   #wake: (() => void) | undefined;
 
   /** Throws `unavailable` if the session has ended meanwhile. */
-  constructor(session: Session, parts: ClientCallParts) {
-    const { headers, signal, silenceMilliseconds, isMany, mayBeginSilently } = parts;
+  constructor(session: Session, deps: ClientCallDeps) {
+    const { headers, signal, silenceMilliseconds, isMany, mayBeginSilently } = deps;
     this.#session = session;
     this.#signal = signal;
     this.#mayBeginSilently = mayBeginSilently;

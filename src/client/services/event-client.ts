@@ -11,7 +11,7 @@ import {
   Task_Phase as TaskPhase,
 } from '../../gen/cairn/v1/event_service_pb.js';
 import { streamed } from '../transport/called.js';
-import { Reconnection, type ReconnectionParts } from '../transport/reconnection.js';
+import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.js';
 
 type Change = 'created' | 'updated' | 'deleted';
 
@@ -49,18 +49,18 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface EventClientParts extends ReconnectionParts {
+export interface EventClientDeps extends ReconnectionDeps {
   /** The caller closes the connection. */
   readonly transport: Transport;
 }
 
 export class EventClient {
   readonly #service: Client<typeof EventService>;
-  readonly #parts: EventClientParts;
+  readonly #deps: EventClientDeps;
 
-  constructor(parts: EventClientParts) {
-    this.#parts = parts;
-    this.#service = createClient(EventService, parts.transport);
+  constructor(deps: EventClientDeps) {
+    this.#deps = deps;
+    this.#service = createClient(EventService, deps.transport);
   }
 
   /**
@@ -69,7 +69,7 @@ export class EventClient {
    */
   async *watch({ kinds = [], after = '', signal }: WatchOptions = {}): AsyncGenerator<ServerEvent> {
     const wanted = kinds.map((kind) => EventKind[kind.toUpperCase() as Uppercase<Happening['kind']>]);
-    const reconnection = new Reconnection(this.#parts, signal, Number.POSITIVE_INFINITY);
+    const reconnection = new Reconnection(this.#deps, signal, Number.POSITIVE_INFINITY);
     try {
       yield* this.#watch(wanted, after, reconnection);
     } finally {

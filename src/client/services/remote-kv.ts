@@ -62,7 +62,7 @@ import type { Call } from '../transport/blob-connection.js';
 import { isBrokenConnection, toCairnError } from '../transport/error-codes.js';
 
 /** The server's connections. The caller closes them. */
-export interface RemoteKvParts {
+export interface RemoteKvDeps {
   /** Of the client whose `close()` ends watches. */
   readonly pending?: PendingCalls | undefined;
   readonly transport: Transport;
@@ -77,12 +77,12 @@ const { getKey, rangeKeys, commitTxn } = MetaService.method;
 
 export class RemoteKv implements KvStore {
   readonly #service: Client<typeof MetaService>;
-  readonly #parts: RemoteKvParts;
+  readonly #deps: RemoteKvDeps;
   readonly #closing = new AbortController();
 
-  constructor(parts: RemoteKvParts) {
-    this.#parts = parts;
-    this.#service = createClient(MetaService, parts.transport);
+  constructor(deps: RemoteKvDeps) {
+    this.#deps = deps;
+    this.#service = createClient(MetaService, deps.transport);
   }
 
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<KeyValue | undefined> {
@@ -99,7 +99,7 @@ export class RemoteKv implements KvStore {
 
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     checkRangeRead(range, options);
-    const { withAccounts = false } = this.#parts;
+    const { withAccounts = false } = this.#deps;
     const request = { range: toRange(range), ...pageFields(options), ...readFields(options), withAccounts };
     const { items, more, revision } = await this.#ask(rangeKeys, request);
     return { items: items.map(fromItem), more, revision: Number(revision) };
@@ -131,7 +131,7 @@ export class RemoteKv implements KvStore {
 
   async *watch(range: KeyRange, options: WatchOptions): AsyncGenerator<WatchBatch, never> {
     checkWatch(range, options);
-    const { signal, release } = (this.#parts.pending ?? new PendingCalls()).link(options.signal);
+    const { signal, release } = (this.#deps.pending ?? new PendingCalls()).link(options.signal);
     try {
       return yield* this.#watch(range, { ...options, signal });
     } finally {
@@ -164,7 +164,7 @@ export class RemoteKv implements KvStore {
         const mayGoOn = hasBegun && !endsWhenCutOff && !this.#closing.signal.aborted;
         if (!mayGoOn || !isBrokenConnection(failure)) throw failure;
       }
-      await sleep(this.#parts.clock, backoff(failures++, limits.kvRetryMilliseconds, this.#parts.random), signal);
+      await sleep(this.#deps.clock, backoff(failures++, limits.kvRetryMilliseconds, this.#deps.random), signal);
     }
   }
 
@@ -228,7 +228,7 @@ export class RemoteKv implements KvStore {
     request: MessageInitShape<Input>,
   ): Promise<MessageShape<Output>> {
     const envelope = envelopeOf(toBinary(input, create(input, request)));
-    const answer = this.#parts.call(`/${MetaService.typeName}/${name}`, envelope, this.#closing.signal);
+    const answer = this.#deps.call(`/${MetaService.typeName}/${name}`, envelope, this.#closing.signal);
     return fromBinary(output, await this.#called(answer));
   }
 

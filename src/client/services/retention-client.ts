@@ -20,9 +20,9 @@ import {
 } from '../arguments.js';
 import { called, streamed } from '../transport/called.js';
 import { decodeDigest, encodeDigest, inRunsOf } from '../transport/wire.js';
-import { type HoldParts, holdUntil } from './hold-until.js';
+import { type HoldDeps, holdUntil } from './hold-until.js';
 
-export interface CollectedParts {
+export interface CollectedDeps {
   readonly blobs: number;
   readonly bytes: number;
 }
@@ -39,7 +39,7 @@ interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface HoldPartsOptions extends CallOptions, Pick<HoldParts, 'onLost'> {
+interface HoldPartsOptions extends CallOptions, Pick<HoldDeps, 'onLost'> {
   /** Holds all parts that there are, also those that nobody asks for. */
   readonly all?: boolean | undefined;
 }
@@ -118,7 +118,7 @@ export class RetentionClient {
     trustMetadata = false,
     evictUnclassified = false,
     signal,
-  }: CollectPartsOptions = {}): AsyncGenerator<CollectedParts> {
+  }: CollectPartsOptions = {}): AsyncGenerator<CollectedDeps> {
     const collecting = streamed(
       (options) => this.#service.collectParts({ trustMetadata, evictUnclassified }, options),
       signal,

@@ -12,7 +12,7 @@ import {
 import { arrayArgument, stringArgument } from '../arguments.js';
 import type { BytesInput } from '../content-argument.js';
 import { called, streamed } from '../transport/called.js';
-import { Reconnection, type ReconnectionParts } from '../transport/reconnection.js';
+import { Reconnection, type ReconnectionDeps } from '../transport/reconnection.js';
 import { Publication, type PublishedRecord, type PublishedRecords, toMessage } from './publication.js';
 
 export interface FollowedRecord {
@@ -79,18 +79,18 @@ export interface StopStreamOptions extends CallOptions {
   readonly waitForBlob?: boolean | undefined;
 }
 
-export interface StreamClientParts extends ReconnectionParts {
+export interface StreamClientDeps extends ReconnectionDeps {
   /** The caller closes the connection. */
   readonly transport: Transport;
 }
 
 export class StreamClient {
   readonly #service: Client<typeof StreamService>;
-  readonly #parts: StreamClientParts;
+  readonly #deps: StreamClientDeps;
 
-  constructor(parts: StreamClientParts) {
-    this.#parts = parts;
-    this.#service = createClient(StreamService, parts.transport);
+  constructor(deps: StreamClientDeps) {
+    this.#deps = deps;
+    this.#service = createClient(StreamService, deps.transport);
   }
 
   /**
@@ -102,9 +102,9 @@ export class StreamClient {
     records: PublishedRecords,
     { contentType = '', onStored = () => {}, signal }: PublishOptions = {},
   ): Promise<StreamEnd> {
-    const stream = { streamKey: stringArgument(key, 'key'), contentType, publisherId: uniqueName(this.#parts.random) };
+    const stream = { streamKey: stringArgument(key, 'key'), contentType, publisherId: uniqueName(this.#deps.random) };
     const publication = new Publication(records, stream);
-    const reconnection = new Reconnection(this.#parts, signal);
+    const reconnection = new Reconnection(this.#deps, signal);
     const publishing = () =>
       streamed((options) => this.#service.publish(publication.requests(), options), reconnection.signal);
     try {
@@ -147,7 +147,7 @@ export class StreamClient {
 
   /** The records of a stream, and those to come, until it is over. Throws `not_found` if there is none. */
   async *follow(key: string, { from, signal }: FollowOptions = {}): AsyncGenerator<FollowedRecord> {
-    const reconnection = new Reconnection(this.#parts, signal);
+    const reconnection = new Reconnection(this.#deps, signal);
     try {
       yield* this.#follow(key, from, reconnection);
     } finally {

@@ -8,7 +8,7 @@ import type { Random } from '../../base/random.js';
 import { type LinkedSignal, PendingCalls } from '../pending-calls.js';
 import { isBrokenConnection, toCairnError } from './error-codes.js';
 
-export interface ReconnectionParts {
+export interface ReconnectionDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** Of the client whose `close()` ends the stream. */
@@ -16,7 +16,7 @@ export interface ReconnectionParts {
 }
 
 export class Reconnection {
-  readonly #parts: ReconnectionParts;
+  readonly #deps: ReconnectionDeps;
   readonly #linked: LinkedSignal;
   readonly #retriesCountMax: number;
   #begunAt = 0;
@@ -25,12 +25,12 @@ export class Reconnection {
 
   /** So many calls in a row may fail once one of them has brought something. */
   constructor(
-    parts: ReconnectionParts,
+    deps: ReconnectionDeps,
     signal: AbortSignal | undefined,
     retriesCountMax: number = limits.streamRetriesCountMax,
   ) {
-    this.#parts = parts;
-    this.#linked = (parts.pending ?? new PendingCalls()).link(signal);
+    this.#deps = deps;
+    this.#linked = (deps.pending ?? new PendingCalls()).link(signal);
     this.#retriesCountMax = retriesCountMax;
   }
 
@@ -46,7 +46,7 @@ export class Reconnection {
 
   /** A call begins. */
   begin(): void {
-    this.#begunAt = this.#parts.clock.monotonic();
+    this.#begunAt = this.#deps.clock.monotonic();
   }
 
   /** The call has brought something. */
@@ -57,7 +57,7 @@ export class Reconnection {
 
   /** Resolves after a pause if another call may do better, and throws the failure otherwise. */
   async failed(error: unknown): Promise<void> {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const failure = toCairnError(error, this.signal);
     const mayHelp = isBrokenConnection(failure) || failure.code === 'no_node';
     if (clock.monotonic() - this.#begunAt >= limits.steadyCallMilliseconds) this.#failures = 0;

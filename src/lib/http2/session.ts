@@ -31,7 +31,7 @@ import type { ServerStream } from './server-stream.js';
 import { decodeSettings, ownSettings } from './settings.js';
 import { Stream, type StreamOwner } from './stream.js';
 
-export interface SessionParts {
+export interface SessionDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   /** Grants the memory for wide windows. */
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
@@ -50,7 +50,7 @@ const headersTooLarge = new HeaderBlock({ ':status': 431 });
 const methodNotAllowed = new HeaderBlock({ ':status': 405 });
 
 export class Session {
-  readonly #parts: SessionParts;
+  readonly #deps: SessionDeps;
   readonly #socket: Socket;
   readonly #writer: FrameWriter;
   readonly #sender: Sender;
@@ -83,21 +83,21 @@ export class Session {
   #hasMoved = true;
   #isProbed = false;
 
-  constructor(socket: Socket, parts: SessionParts) {
-    this.#parts = parts;
+  constructor(socket: Socket, deps: SessionDeps) {
+    this.#deps = deps;
     this.#socket = socket;
     this.#writer = new FrameWriter(socket);
-    this.#patience = new Patience(parts.clock);
+    this.#patience = new Patience(deps.clock);
     this.#sender = new Sender(this.#writer, this.#patience);
     this.#owner = {
-      ...{ socket, writer: this.#writer, sender: this.#sender, budget: parts.budget },
+      ...{ socket, writer: this.#writer, sender: this.#sender, budget: deps.budget },
       reset: (stream, code) => {
         this.#writeReset(stream.id, code);
         this.#forget(stream);
         if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countBroken(stream);
       },
       forget: (stream) => this.#forget(stream),
-      onException: parts.onException,
+      onException: deps.onException,
     };
     const reader = new FrameReader({
       frame: (type, flags, streamId, payload) => this.#frame(type, flags, streamId, payload),
@@ -114,7 +114,7 @@ export class Session {
     // A `close` follows.
     socket.on('error', () => {});
     socket.on('close', () => this.#closed());
-    this.#cancelSettingsTimeout = parts.clock.after(parts.settingsMilliseconds, () => socket.destroy());
+    this.#cancelSettingsTimeout = deps.clock.after(deps.settingsMilliseconds, () => socket.destroy());
     this.#watch();
     this.#writer.frame(frameTypes.settings, 0, 0, ownSettings);
     this.#writer.windowUpdate(0, limits.sessionWindowBytes - initialWindowBytes);
@@ -128,7 +128,7 @@ export class Session {
     // Streams that the peer has opened by now may still be on their way. They are when it answers.
     this.#writer.goAway(lastStreamIdMax, errorCodes.noError);
     this.#ping();
-    this.#parts.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
+    this.#deps.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
   }
 
   #refuseStreams(): void {
@@ -154,7 +154,7 @@ export class Session {
     this.#writer.send();
     const wait = () => {
       const { bytesRead } = this.#socket;
-      this.#parts.clock.after(silentMilliseconds, () => {
+      this.#deps.clock.after(silentMilliseconds, () => {
         if (this.#socket.bytesRead === bytesRead) this.#socket.destroy();
         else wait();
       });
@@ -183,7 +183,7 @@ export class Session {
   }
 
   #close(stream: Stream): void {
-    this.#parts.openStreams.close();
+    this.#deps.openStreams.close();
     stream.close();
   }
 
@@ -192,7 +192,7 @@ export class Session {
    * silent after once to three times the time between two looks. Also resets the streams that have stalled.
    */
   #watch(): void {
-    this.#cancelWatch = this.#parts.clock.after(limits.silentSessionMilliseconds, () => {
+    this.#cancelWatch = this.#deps.clock.after(limits.silentSessionMilliseconds, () => {
       for (const stream of this.#streams.values()) stream.resetIfStalled();
       if (this.#hasMoved) this.#isProbed = false;
       else if (this.#isProbed || this.#isOver) this.#socket.destroy();
@@ -212,7 +212,7 @@ export class Session {
     try {
       reader.read(chunk);
     } catch (error) {
-      if (!(error instanceof ConnectionError)) this.#parts.onException(error);
+      if (!(error instanceof ConnectionError)) this.#deps.onException(error);
       this.#fail(
         error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
       );
@@ -399,7 +399,7 @@ export class Session {
     }
     this.#lastStreamId = streamId;
     const request = headers === undefined ? {} : requestHeaders(headers);
-    if (request === undefined || this.#isClosing || !this.#parts.openStreams.open(this.#streams.size)) {
+    if (request === undefined || this.#isClosing || !this.#deps.openStreams.open(this.#streams.size)) {
       this.#patience.spend();
       this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
       return;
@@ -408,7 +408,7 @@ export class Session {
     this.#streams.set(streamId, stream);
     if (headers === undefined) refuse(stream, headersTooLarge);
     else if (request[':method'] === 'CONNECT') refuse(stream, methodNotAllowed);
-    else this.#parts.onStream(stream);
+    else this.#deps.onStream(stream);
     if (isEnd) stream.receiveEnd();
   }
 

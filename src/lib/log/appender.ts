@@ -18,7 +18,7 @@ import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } fr
 import { Segment, segmentFileName } from './segment.js';
 import { encodeSegmentHeader, type SegmentHeader, saltBytes, segmentHeaderAreaBytes } from './segment-header.js';
 
-export interface AppenderParts {
+export interface AppenderDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   readonly durability: Durability;
@@ -38,7 +38,7 @@ export interface AppendStart {
 }
 
 export class Appender {
-  readonly #parts: AppenderParts;
+  readonly #deps: AppenderDeps;
   #current: Segment | undefined;
   #end: LogPosition;
   #nextSegment: number;
@@ -56,12 +56,12 @@ export class Appender {
   #syncFailure: CairnError | undefined;
   #closed = false;
 
-  constructor(parts: AppenderParts, start: AppendStart) {
-    this.#parts = parts;
+  constructor(deps: AppenderDeps, start: AppendStart) {
+    this.#deps = deps;
     this.#current = start.last;
     this.#end = { segment: start.last?.id ?? 0, offset: start.last?.end ?? 0 };
     // All records of a segment have the durability that its header names.
-    this.#rollsNext = !start.continues || start.last?.header?.durability !== parts.durability;
+    this.#rollsNext = !start.continues || start.last?.header?.durability !== deps.durability;
     this.#nextSegment = start.nextSegment;
   }
 
@@ -112,7 +112,7 @@ export class Appender {
   /** Makes the current segment durable; earlier ones already are. */
   async sync(): Promise<void> {
     this.refuseWhenStopped();
-    if (this.#parts.durability === 'memory') await this.#syncCurrent();
+    if (this.#deps.durability === 'memory') await this.#syncCurrent();
   }
 
   async #syncCurrent(): Promise<void> {
@@ -141,12 +141,12 @@ export class Appender {
 
   /** Makes the removal of segment files durable. */
   syncDirectory(): Promise<void> {
-    return this.#mustSucceed(this.#parts.fs.syncDirectory(this.#parts.directory));
+    return this.#mustSucceed(this.#deps.fs.syncDirectory(this.#deps.directory));
   }
 
   /** Cuts a sealed segment's file to the segment's end, durably: an earlier cut of the same file may not have become durable. */
   async cut(segment: Segment): Promise<void> {
-    const file = await this.#parts.fs.open(segment.file.path, 'write');
+    const file = await this.#deps.fs.open(segment.file.path, 'write');
     if (file === undefined) return;
     try {
       await file.truncate(Math.min(await file.size(), segment.end));
@@ -206,17 +206,17 @@ export class Appender {
 
   async #commit(): Promise<void> {
     const current = this.#current;
-    const rolls = current === undefined || this.#rollsNext || current.end >= this.#parts.segmentBytesTarget;
+    const rolls = current === undefined || this.#rollsNext || current.end >= this.#deps.segmentBytesTarget;
     const { batch, bytes } = this.#takeBatch(rolls ? segmentHeaderAreaBytes : current.end);
     let segment: Segment;
     try {
       segment = rolls ? await this.#beginSegment() : current;
       await this.#write(segment, batch);
-      if (this.#parts.durability === 'disk') await this.#mustSucceed(segment.file.sync());
+      if (this.#deps.durability === 'disk') await this.#mustSucceed(segment.file.sync());
       this.#refuseAfterSyncFailure();
     } catch (error) {
       for (const { witness, index } of batch) witness.failed(index, error);
-      if (this.#parts.isSequence) this.#refuseQueued(error);
+      if (this.#deps.isSequence) this.#refuseQueued(error);
       return;
     }
     this.#acknowledge(segment, batch, bytes);
@@ -224,7 +224,7 @@ export class Appender {
 
   /** Takes records from the front of the queue until the commit or the segment is full, but always at least one. */
   #takeBatch(start: number): { batch: PendingAppend[]; bytes: number } {
-    const bytesMax = Math.min(limits.groupCommitBytesMax, this.#parts.segmentBytesTarget - start);
+    const bytesMax = Math.min(limits.groupCommitBytesMax, this.#deps.segmentBytesTarget - start);
     let count = 0;
     let bytes = 0;
     for (const { length } of this.#queue) {
@@ -274,7 +274,7 @@ export class Appender {
   }
 
   async #beginSegment(): Promise<Segment> {
-    const { fs, directory, durability, random, clock, segments } = this.#parts;
+    const { fs, directory, durability, random, clock, segments } = this.#deps;
     const previous = this.#current;
     if (previous !== undefined) {
       await this.#syncInTurn(previous);
@@ -319,7 +319,7 @@ export class Appender {
       if (this.#syncFailure === undefined) {
         this.#syncFailure = failure;
         this.#refuseQueued(failure);
-        this.#parts.onSyncFailure(failure);
+        this.#deps.onSyncFailure(failure);
       }
       throw failure;
     }

@@ -9,7 +9,7 @@ import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { FileSystem, OpenFile } from './file-system.js';
 
-export interface DiskReserveParts {
+export interface DiskReserveDeps {
   readonly fs: FileSystem;
   /** No other process may use it. */
   readonly directory: string;
@@ -23,7 +23,7 @@ export function diskIsFull(): CairnError {
 }
 
 export class DiskReserve {
-  readonly #parts: DiskReserveParts;
+  readonly #deps: DiskReserveDeps;
   readonly #path: string;
   #heldBytes = 0;
   #isFull = false;
@@ -31,15 +31,15 @@ export class DiskReserve {
   #lendings = 0;
   #working: Promise<void> = Promise.resolve();
 
-  private constructor(parts: DiskReserveParts) {
-    this.#parts = parts;
-    this.#path = join(parts.directory, 'reserve');
+  private constructor(deps: DiskReserveDeps) {
+    this.#deps = deps;
+    this.#path = join(deps.directory, 'reserve');
   }
 
-  static async open(parts: DiskReserveParts): Promise<DiskReserve> {
-    const reserve = new DiskReserve(parts);
+  static async open(deps: DiskReserveDeps): Promise<DiskReserve> {
+    const reserve = new DiskReserve(deps);
     const { usualBytes, freeBytes } = await reserve.#space();
-    const file = await parts.fs.open(reserve.#path, 'read');
+    const file = await deps.fs.open(reserve.#path, 'read');
     if (file !== undefined) {
       reserve.#heldBytes = await file.size().finally(() => file.close());
       if (reserve.#heldBytes < usualBytes) reserve.#setFull(true);
@@ -124,18 +124,18 @@ export class DiskReserve {
   }
 
   async #space(): Promise<{ usualBytes: number; freeBytes: number }> {
-    const { totalBytes, freeBytes } = await this.#parts.fs.space(this.#parts.directory);
+    const { totalBytes, freeBytes } = await this.#deps.fs.space(this.#deps.directory);
     return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskParts)), freeBytes };
   }
 
   #setFull(isFull: boolean): void {
     if (isFull === this.#isFull) return;
     this.#isFull = isFull;
-    this.#parts.onFull(isFull);
+    this.#deps.onFull(isFull);
   }
 
   async #resize(bytes: number): Promise<void> {
-    const { fs } = this.#parts;
+    const { fs } = this.#deps;
     const before = this.#heldBytes;
     const file = (await fs.open(this.#path, 'write')) ?? (await fs.create(this.#path));
     try {
@@ -154,7 +154,7 @@ export class DiskReserve {
   async #grow(file: OpenFile, bytes: number): Promise<void> {
     const { reservePieceBytes, reservePiecesCount } = limits;
     const count = Math.min(reservePiecesCount, Math.ceil((bytes - this.#heldBytes) / reservePieceBytes));
-    const pieces = Array.from({ length: count }, () => this.#parts.random.bytes(reservePieceBytes));
+    const pieces = Array.from({ length: count }, () => this.#deps.random.bytes(reservePieceBytes));
     const noise = Buffer.concat(pieces);
     for (let at = this.#heldBytes; at < bytes; at += noise.length) {
       await file.write([noise.subarray(0, bytes - at)], at);

@@ -19,7 +19,7 @@ import type { Segment, SegmentInfo } from './segment.js';
 export type { AppendWitness } from './append-batch.js';
 export type { RecordReader } from './record-reader.js';
 
-export interface LogParts {
+export interface LogDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   /** 'memory': a record is acknowledged when it is written; `sync` makes it durable. */
@@ -41,13 +41,13 @@ export interface LogParts {
 }
 
 export class Log {
-  readonly #parts: LogParts;
+  readonly #deps: LogDeps;
   readonly #segments: Map<number, Segment>;
   readonly #appender: Appender;
   #closing: Promise<void> | undefined;
 
-  private constructor(parts: LogParts, segments: Map<number, Segment>, appender: Appender) {
-    this.#parts = parts;
+  private constructor(deps: LogDeps, segments: Map<number, Segment>, appender: Appender) {
+    this.#deps = deps;
     this.#segments = segments;
     this.#appender = appender;
   }
@@ -58,15 +58,15 @@ export class Log {
    * session or the place of a record. Fails with `out_of_range` when the log ends before `from`.
    */
   static async open(
-    parts: LogParts,
+    deps: LogDeps,
     from: LogPosition | undefined,
     visit: (record: ScannedRecord) => void | Promise<void>,
   ): Promise<Log> {
-    const { fs, directory, durableTo, onDamage = () => {}, onSyncFailure = () => {} } = parts;
+    const { fs, directory, durableTo, onDamage = () => {}, onSyncFailure = () => {} } = deps;
     await fs.makeDirectory(directory);
     const recovered = await recoverLog({ fs, directory, durableTo, onDamage }, from, visit);
     const { segments } = recovered;
-    return new Log(parts, segments, new Appender({ ...parts, onSyncFailure, segments }, recovered));
+    return new Log(deps, segments, new Appender({ ...deps, onSyncFailure, segments }, recovered));
   }
 
   /**
@@ -132,7 +132,7 @@ export class Log {
     const segment = this.#pin(id);
     try {
       assert(segment.sealed, 'only a sealed segment is scanned');
-      return await scanSealed(segment, 0, visit, this.#parts.onDamage ?? (() => {}));
+      return await scanSealed(segment, 0, visit, this.#deps.onDamage ?? (() => {}));
     } finally {
       await segment.release();
     }
@@ -160,10 +160,10 @@ export class Log {
     // Only this segment's header says where the one before it ends, so that one's file must end there first.
     const previous = this.#segments.get(segment.header?.previousSegment ?? 0);
     if (previous !== undefined) await this.#appender.cut(previous);
-    await this.#parts.fs.remove(segment.file.path);
+    await this.#deps.fs.remove(segment.file.path);
     await this.#appender.syncDirectory();
     if (!this.#segments.delete(id)) return;
-    this.#parts.onRemoved?.(id);
+    this.#deps.onRemoved?.(id);
     await segment.release();
   }
 

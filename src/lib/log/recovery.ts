@@ -12,7 +12,7 @@ import { type DamagedStretch, scanSealed, scanTail } from './scanner.js';
 import { parseSegmentFileName, Segment, segmentFileName } from './segment.js';
 import { decodeSegmentHeader, type SegmentHeader, segmentHeaderAreaBytes } from './segment-header.js';
 
-export interface RecoveryParts {
+export interface RecoveryDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   /** Everything before this position was durable once. There, a damaged record is not the end of the log. */
@@ -41,11 +41,11 @@ export interface FoundSegment {
  * the caller has seen, and whatever the caller derived from them must be derived anew from the whole log.
  */
 export async function recoverLog(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   from: LogPosition | undefined,
   visit: (record: ScannedRecord) => void | Promise<void>,
 ): Promise<RecoveredLog> {
-  const { found, nextSegment } = await findSegments(parts);
+  const { found, nextSegment } = await findSegments(deps);
   try {
     const segments = withEnds(found);
     const last = [...segments.values()].at(-1);
@@ -54,8 +54,8 @@ export async function recoverLog(
     for (const segment of segments.values()) {
       const start = startIn(segment, from);
       if (start === undefined) continue;
-      if (segment !== last || segment.header === undefined) await scanSealed(segment, start, visit, parts.onDamage);
-      else continues = await replayLast(parts, segment, start, from, visit);
+      if (segment !== last || segment.header === undefined) await scanSealed(segment, start, visit, deps.onDamage);
+      else continues = await replayLast(deps, segment, start, from, visit);
     }
     return { segments, last, continues, nextSegment: Math.max(nextSegment, (from?.segment ?? 0) + 1) };
   } catch (error) {
@@ -64,19 +64,19 @@ export async function recoverLog(
   }
 }
 
-async function findSegments(parts: RecoveryParts): Promise<{ found: FoundSegment[]; nextSegment: number }> {
-  const { fs, directory } = parts;
+async function findSegments(deps: RecoveryDeps): Promise<{ found: FoundSegment[]; nextSegment: number }> {
+  const { fs, directory } = deps;
   const ids = (await fs.list(directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
   ids.sort((a, b) => a - b);
   const found: FoundSegment[] = [];
   try {
     for (let at = 0; at < ids.length; at += limits.segmentOpensCountMax) {
       const group = ids.slice(at, at + limits.segmentOpensCountMax);
-      const opened = await Promise.allSettled(group.map((id) => openSegment(parts, id)));
+      const opened = await Promise.allSettled(group.map((id) => openSegment(deps, id)));
       for (const result of opened) if (result.status === 'fulfilled' && result.value) found.push(result.value);
       for (const result of opened) if (result.status === 'rejected') throw result.reason;
     }
-    await makeLastWritable(parts, found);
+    await makeLastWritable(deps, found);
     // Segments that were removed, here or by a process that could not finish, must not come back after later appends.
     await fs.syncDirectory(directory);
   } catch (error) {
@@ -87,8 +87,8 @@ async function findSegments(parts: RecoveryParts): Promise<{ found: FoundSegment
 }
 
 /** Removes the file and returns undefined if a crash or a failure interrupted the creation of the segment. */
-async function openSegment(parts: RecoveryParts, id: number): Promise<FoundSegment | undefined> {
-  const { fs, directory } = parts;
+async function openSegment(deps: RecoveryDeps, id: number): Promise<FoundSegment | undefined> {
+  const { fs, directory } = deps;
   const path = join(directory, segmentFileName(id));
   const file = await fs.open(path, 'read');
   if (file === undefined) return undefined;
@@ -111,7 +111,7 @@ async function openSegment(parts: RecoveryParts, id: number): Promise<FoundSegme
 /**
  * Reopens the last segment for writing. Files without a whole header must be gone by then, since one of them may have been last.
  */
-async function makeLastWritable({ fs }: RecoveryParts, found: FoundSegment[]): Promise<void> {
+async function makeLastWritable({ fs }: RecoveryDeps, found: FoundSegment[]): Promise<void> {
   const last = found.at(-1);
   const file = last && (await fs.open(last.file.path, 'write'));
   if (file === undefined) return;
@@ -152,7 +152,7 @@ function startIn(segment: Segment, from: LogPosition | undefined): number | unde
 
 /** Replays the last segment, finds its end, makes all before it durable, and returns whether appends may go on there. */
 async function replayLast(
-  { durableTo, onDamage }: RecoveryParts,
+  { durableTo, onDamage }: RecoveryDeps,
   last: Segment,
   start: number,
   from: LogPosition | undefined,

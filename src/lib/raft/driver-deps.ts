@@ -50,7 +50,7 @@ export interface RaftStateMachine<Result, Fetched> {
   install(fetched: Fetched, group: GroupState, done: (error?: CairnError) => void): void;
 }
 
-export interface RaftDriverParts<Result, Fetched> {
+export interface RaftDriverDeps<Result, Fetched> {
   readonly options: RaftOptions;
   readonly driver: RaftDriverOptions;
   readonly storage: RaftStorage;

@@ -19,7 +19,7 @@ export interface Sampling {
   readonly share: number;
 }
 
-export interface CallTracerParts {
+export interface CallTracerDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly sampling: Sampling;
@@ -59,13 +59,13 @@ const faults = new Set(
 );
 
 export class CallTracer implements Tracer {
-  readonly #parts: CallTracerParts;
+  readonly #deps: CallTracerDeps;
   readonly #underWay = new AsyncLocalStorage<TracedCall | undefined>();
   /** Those that have a name, by it. */
   readonly #calls = new Map<string, TracedCall>();
 
-  constructor(parts: CallTracerParts) {
-    this.#parts = parts;
+  constructor(deps: CallTracerDeps) {
+    this.#deps = deps;
   }
 
   /** Runs what answers a request with these headers; without any, the request is no part of a trace. */
@@ -74,7 +74,7 @@ export class CallTracer implements Tracer {
   }
 
   #begin(headers: IncomingHttpHeaders): TracedCall {
-    const { clock, random, sampling } = this.#parts;
+    const { clock, random, sampling } = this.#deps;
     const caller = readTraceContext(headers);
     const traceId = caller?.traceId ?? uniqueName(random);
     const isSampled =
@@ -125,7 +125,7 @@ export class CallTracer implements Tracer {
     }
     call.spansCount++;
     const spanId = this.#spanId();
-    const start = this.#parts.clock.monotonic();
+    const start = this.#deps.clock.monotonic();
     const attributes: Attributes = server === undefined ? {} : { 'server.address': server };
     let isOver = false;
     return {
@@ -151,12 +151,12 @@ export class CallTracer implements Tracer {
     if (!context.isSampled) return;
     const timeOf = (moment: number) => startTime + moment - callStart;
     const { traceId, state } = context;
-    const end = timeOf(this.#parts.clock.monotonic());
-    this.#parts.record({ ...about, traceId, spanId, parentSpanId, state, start: timeOf(start), end });
+    const end = timeOf(this.#deps.clock.monotonic());
+    this.#deps.record({ ...about, traceId, spanId, parentSpanId, state, start: timeOf(start), end });
   }
 
   #spanId(): string {
-    return uniqueName(this.#parts.random).slice(16);
+    return uniqueName(this.#deps.random).slice(16);
   }
 }
 

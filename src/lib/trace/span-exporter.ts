@@ -11,7 +11,7 @@ import type { Random } from '../../base/random.js';
 import { encodeSpans, type FinishedSpan } from './finished-span.js';
 import type { TraceSettings } from './trace-settings.js';
 
-export interface SpanExporterParts {
+export interface SpanExporterDeps {
   readonly settings: Omit<TraceSettings, 'sampling'>;
   /** Cairn's. */
   readonly version: string;
@@ -25,7 +25,7 @@ export interface SpanExporterParts {
 const passingStatuses = [429, 502, 503, 504];
 
 export class SpanExporter {
-  readonly #parts: SpanExporterParts;
+  readonly #deps: SpanExporterDeps;
   readonly #waiting: FinishedSpan[] = [];
   #lostCount = 0;
   #isInTrouble = false;
@@ -35,12 +35,12 @@ export class SpanExporter {
   readonly #closing = new AbortController();
   readonly #closed = new AbortController();
 
-  constructor(parts: SpanExporterParts) {
-    this.#parts = parts;
+  constructor(deps: SpanExporterDeps) {
+    this.#deps = deps;
   }
 
   readonly add = (span: FinishedSpan): void => {
-    const { clock, settings } = this.#parts;
+    const { clock, settings } = this.#deps;
     if (this.#closing.signal.aborted || this.#waiting.length === limits.spansWaitingCountMax) {
       this.#lostCount++;
       return;
@@ -54,7 +54,7 @@ export class SpanExporter {
   /** Sends what there is, if that is quick. */
   async close(): Promise<void> {
     this.#closing.abort();
-    const cancel = this.#parts.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
+    const cancel = this.#deps.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
     this.#send();
     await this.#sending;
     cancel();
@@ -66,11 +66,11 @@ export class SpanExporter {
   }
 
   async #sendAll(): Promise<void> {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     for (let failures = 0; this.#waiting.length > 0; ) {
       const spans = this.#waiting.slice(0, limits.spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
-      const error = await this.#post(encodeSpans(this.#parts.settings.source, this.#parts.version, spans));
+      const error = await this.#post(encodeSpans(this.#deps.settings.source, this.#deps.version, spans));
       const mayPass = error?.code === 'unavailable';
       if (error === undefined || !mayPass) this.#waiting.splice(0, spans.length);
       if (error !== undefined && !mayPass) this.#lostCount += spans.length;
@@ -88,13 +88,13 @@ export class SpanExporter {
   #tell(error: CairnError | undefined): void {
     const isNews = this.#isInTrouble !== (error !== undefined) || (error === undefined && this.#lostCount > 0);
     this.#isInTrouble = error !== undefined;
-    if (isNews) this.#parts.onTrouble(error, this.#lostCount);
+    if (isNews) this.#deps.onTrouble(error, this.#lostCount);
     if (error === undefined) this.#lostCount = 0;
   }
 
   /** Resolves to why the collector has not taken them: `unavailable` if it may do so later. */
   async #post(spans: Uint8Array): Promise<CairnError | undefined> {
-    const { clock, settings } = this.#parts;
+    const { clock, settings } = this.#deps;
     const { url, headers, isCompressed, answerMilliseconds } = settings;
     const late = new AbortController();
     const cancel = clock.after(answerMilliseconds, () => late.abort(new Error('no answer in time')));

@@ -65,7 +65,7 @@ function doorsOf({ join, founders, name }: NewcomerOptions): readonly string[] {
   return join.length > 0 ? join : founders.filter((founder) => founder.name !== name).map(({ address }) => address);
 }
 
-export interface EnteringParts {
+export interface EnteringDeps {
   /** As this node has it. */
   group(): Group;
   /** Told who the members are, before the group's own state is here. */
@@ -76,7 +76,7 @@ export interface EnteringParts {
 /** Asks to be taken in until the group has done so. */
 export async function askToEnter(
   { options, way, founders, versionMax }: Newcomer,
-  { group, met, onRefused }: EnteringParts,
+  { group, met, onRefused }: EnteringDeps,
 ): Promise<void> {
   const doors = doorsOf(options);
   while (!way.signal.aborted && group().configuration.voters.length === 0) {

@@ -33,7 +33,7 @@ const firstNumber = 1;
 
 const groupKey = Buffer.from('m/group');
 
-export interface StateMachineParts {
+export interface StateMachineDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   readonly shelf: SnapshotShelf;
@@ -62,19 +62,19 @@ interface Current {
 }
 
 export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile> {
-  readonly #parts: StateMachineParts;
+  readonly #deps: StateMachineDeps;
   #current: Current;
   #group: Group;
 
-  private constructor(parts: StateMachineParts, current: Current, group: Group) {
-    this.#parts = parts;
+  private constructor(deps: StateMachineDeps, current: Current, group: Group) {
+    this.#deps = deps;
     this.#current = current;
     this.#group = group;
   }
 
   /** `found` is called for the group that an empty directory begins with. */
-  static async open(parts: StateMachineParts, found: () => Promise<Founding>): Promise<KvStateMachine> {
-    const { fs, directory } = parts;
+  static async open(deps: StateMachineDeps, found: () => Promise<Founding>): Promise<KvStateMachine> {
+    const { fs, directory } = deps;
     const settle = () => settleTaken(fs, directory, `${firstNumber}`, () => writePointer(fs, directory, firstNumber));
     await fs.makeDirectory(directory);
     await settle();
@@ -86,18 +86,18 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     const founding = number === undefined ? await found() : undefined;
     const rows = founding === undefined ? [] : [{ key: groupKey, value: encodeGroup(founding.group) }];
     if (founding?.metadata !== undefined) {
-      await takeOver({ fs, from: founding.metadata, directory, rows, level: levelOptions(parts) });
+      await takeOver({ fs, from: founding.metadata, directory, rows, level: levelOptions(deps) });
       await settle();
     }
-    const current = await openDatabase(parts, number ?? firstNumber);
+    const current = await openDatabase(deps, number ?? firstNumber);
     try {
       if (founding !== undefined && founding.metadata === undefined) {
         await current.db.write(rows);
         await writePointer(fs, directory, firstNumber);
       }
       const group = await readGroup(current.db);
-      parts.refuse(group);
-      return new KvStateMachine(parts, current, group);
+      deps.refuse(group);
+      return new KvStateMachine(deps, current, group);
     } catch (error) {
       await current.state.close();
       throw error;
@@ -128,7 +128,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     done: (error: CairnError | undefined, results: readonly KvOutcome[]) => void,
   ): void {
     // The entries are safe in the log, and wait there until the disk has room for their changes.
-    const whenFull = () => sleep(this.#parts.clock, limits.diskRetryMilliseconds);
+    const whenFull = () => sleep(this.#deps.clock, limits.diskRetryMilliseconds);
     this.#apply(batch, known, whenFull).then(
       (outcomes) => done(undefined, outcomes),
       (error: unknown) => done(asCairnError(error), []),
@@ -149,7 +149,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
       groups.set(entry.index, group);
     }
     assert(group.index === after.index, 'the host counts as the core does');
-    this.#parts.refuse(group);
+    this.#deps.refuse(group);
     const commands = entries.map(({ index, kind, data }) => ({
       index,
       command: kind === 'command' ? decodeCommand(data) : undefined,
@@ -167,7 +167,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
       }
     }
     this.#group = group;
-    if (group.members !== before.members) this.#parts.onGroup(group);
+    if (group.members !== before.members) this.#deps.onGroup(group);
     return outcomes;
   }
 
@@ -194,7 +194,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   }
 
   async #makeSnapshot(): Promise<GroupState> {
-    const { fs, shelf } = this.#parts;
+    const { fs, shelf } = this.#deps;
     const reader = await this.#current.db.snapshot();
     try {
       const group = await readGroup(reader);
@@ -213,7 +213,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   }
 
   async #install(fetched: SnapshotFile, { index, term }: GroupState): Promise<void> {
-    const { fs, directory, onReplaced, onGroup, refuse } = this.#parts;
+    const { fs, directory, onReplaced, onGroup, refuse } = this.#deps;
     const number = this.#current.number + 1;
     await fs.removeDirectory(join(directory, `${number}`));
     const db = await openLevelRowDb(join(directory, `${number}`));
@@ -231,7 +231,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     await fs.remove(fetched.path);
     const replaced = this.#current;
     await writePointer(fs, directory, number);
-    this.#current = await openDatabase(this.#parts, number);
+    this.#current = await openDatabase(this.#deps, number);
     this.#group = group;
     onReplaced();
     onGroup(group);
@@ -254,12 +254,12 @@ async function readGroup(reader: RowReader): Promise<Group> {
   return decodeGroup(row);
 }
 
-function levelOptions({ clock, makeRoom }: StateMachineParts): LevelDbOptions {
+function levelOptions({ clock, makeRoom }: StateMachineDeps): LevelDbOptions {
   return { clock, makeRoom };
 }
 
-async function openDatabase(parts: StateMachineParts, number: number): Promise<Current> {
-  const db = await openLevelRowDb(join(parts.directory, `${number}`), levelOptions(parts));
+async function openDatabase(deps: StateMachineDeps, number: number): Promise<Current> {
+  const db = await openLevelRowDb(join(deps.directory, `${number}`), levelOptions(deps));
   return { number, db, state: await KvState.open(db) };
 }
 

@@ -9,7 +9,7 @@ import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { callPeer, type PeerClient } from './peer-calls.js';
 import { noLeader } from './proposal-outcome.js';
 
-export interface LeaderCallsParts {
+export interface LeaderCallsDeps {
   readonly clock: Clock;
   status(): Pick<RaftStatus, 'role' | 'leader'>;
   /** Undefined while it is not known where the node is. */
@@ -17,13 +17,13 @@ export interface LeaderCallsParts {
 }
 
 export class LeaderCalls {
-  readonly #parts: LeaderCallsParts;
+  readonly #deps: LeaderCallsDeps;
   /** Calls that wait for an answer of this leader. It may hang, and the group have another one by now. */
   readonly #waiting = new Map<AbortController, NodeId>();
   #isClosed = false;
 
-  constructor(parts: LeaderCallsParts) {
-    this.#parts = parts;
+  constructor(deps: LeaderCallsDeps) {
+    this.#deps = deps;
   }
 
   /** Calls `here` while this node leads, `there` otherwise. Tries again for a while as long as nothing can have happened. */
@@ -32,7 +32,7 @@ export class LeaderCalls {
     there: (client: PeerClient, options: CallOptions) => Promise<T>,
     isRefused: (answer: T) => boolean = () => false,
   ): Promise<T> {
-    const { clock, status, clientOf } = this.#parts;
+    const { clock, status, clientOf } = this.#deps;
     const deadline = clock.monotonic() + limits.raftCallMillisecondsMax;
     for (;;) {
       const { role, leader } = status();

@@ -33,7 +33,7 @@ export class MemberAddresses {
   }
 }
 
-export interface OwnAddressParts {
+export interface OwnAddressDeps {
   /** `self` has the address that the flags of this start give. */
   readonly way: PeerWay;
   readonly group: () => Group;
@@ -47,7 +47,7 @@ export interface OwnAddressParts {
  * running as this node, which must be found out before this one votes.
  */
 export async function chooseOwnAddress(
-  { way, group, hints, logger }: OwnAddressParts,
+  { way, group, hints, logger }: OwnAddressDeps,
   { incarnation, isAdvertised }: { readonly incarnation: string; readonly isAdvertised: boolean },
 ): Promise<string> {
   const { id, name, address } = way.self;
@@ -78,7 +78,7 @@ export async function chooseOwnAddress(
   return chosen;
 }
 
-export interface FollowAddressesParts extends OwnAddressParts {
+export interface FollowAddressesDeps extends OwnAddressDeps {
   readonly addresses: MemberAddresses;
   readonly hasLeader: () => boolean;
   readonly versionMax: number;
@@ -86,8 +86,8 @@ export interface FollowAddressesParts extends OwnAddressParts {
 }
 
 /** Looks for the members at the hints while there is no leader, and keeps the group's record of this node right. Never rejects. */
-export async function followAddresses(parts: FollowAddressesParts): Promise<void> {
-  const { way, group, hints, addresses, hasLeader, change, logger } = parts;
+export async function followAddresses(deps: FollowAddressesDeps): Promise<void> {
+  const { way, group, hints, addresses, hasLeader, change, logger } = deps;
   const { self, signal, clock } = way;
   let lastFailure: string | undefined;
   while (!signal.aborted) {
@@ -99,7 +99,7 @@ export async function followAddresses(parts: FollowAddressesParts): Promise<void
     if (recorded !== self.address) {
       // The leader cannot reach a learner that has moved, so only another member can pass the request on.
       const others = members.flatMap(({ id }) => (id === self.id ? [] : (addresses.of(id) ?? [])));
-      const changes = [{ kind: 'update', member: self, versionMax: parts.versionMax }] as const;
+      const changes = [{ kind: 'update', member: self, versionMax: deps.versionMax }] as const;
       try {
         await (hasLeader() || others.length === 0 ? change(changes) : askForChange(way, others, groupId, changes));
         logger.info({}, `the address of ${self.name} has changed from ${recorded} to ${self.address}`);

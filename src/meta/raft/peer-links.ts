@@ -18,7 +18,7 @@ export interface PeerTls {
   readonly key: string;
 }
 
-export interface PeerLinksParts {
+export interface PeerLinksDeps {
   readonly id: NodeId;
   /** Identifies this process; made anew at each start. */
   readonly incarnation: string;
@@ -40,25 +40,25 @@ interface Connection {
 }
 
 export class PeerLinks {
-  readonly #parts: PeerLinksParts;
+  readonly #deps: PeerLinksDeps;
   readonly #connections = new Map<string, Connection>();
   readonly #links = new Map<NodeId, PeerLink>();
   readonly #closing = new AbortController();
 
-  constructor(parts: PeerLinksParts) {
-    this.#parts = parts;
+  constructor(deps: PeerLinksDeps) {
+    this.#deps = deps;
   }
 
   /** Sends the message, or drops it if it cannot be sent. */
   send(message: Message): void {
     if (this.#closing.signal.aborted) return;
     const { to } = message;
-    const address = this.#parts.addressOf(to);
+    const address = this.#deps.addressOf(to);
     if (address === undefined) return;
     let link = this.#links.get(to);
     if (link?.address !== address) {
       link?.close();
-      link = new PeerLink(this.#parts, to, address, () => this.clientAt(address));
+      link = new PeerLink(this.#deps, to, address, () => this.clientAt(address));
       this.#links.set(to, link);
     }
     if (link.isSilent) {
@@ -77,7 +77,7 @@ export class PeerLinks {
   clientAt(address: string): Client<typeof PeerService> {
     let connection = this.#connections.get(address);
     if (connection === undefined) {
-      connection = connect(address, this.#parts.tls);
+      connection = connect(address, this.#deps.tls);
       this.#connections.set(address, connection);
     }
     return connection.client;
@@ -109,7 +109,7 @@ function connect(address: string, tls: PeerTls | undefined): Connection {
 /** The link to one peer, with one stream of messages at a time. */
 class PeerLink {
   readonly address: string;
-  readonly #parts: PeerLinksParts;
+  readonly #deps: PeerLinksDeps;
   readonly #to: NodeId;
   readonly #client: () => Client<typeof PeerService>;
   readonly #closing = new AbortController();
@@ -124,30 +124,30 @@ class PeerLink {
   #failure: Code | undefined;
   #wake: () => void = () => {};
 
-  constructor(parts: PeerLinksParts, to: NodeId, address: string, client: () => Client<typeof PeerService>) {
-    this.#parts = parts;
+  constructor(deps: PeerLinksDeps, to: NodeId, address: string, client: () => Client<typeof PeerService>) {
+    this.#deps = deps;
     this.#to = to;
     this.address = address;
     this.#client = client;
-    this.#aliveAt = parts.clock.monotonic();
+    this.#aliveAt = deps.clock.monotonic();
   }
 
   /** The stream is open, but nothing has come from the peer for so long that it may have vanished. */
   get isSilent(): boolean {
-    return this.#isRunning && this.#parts.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
+    return this.#isRunning && this.#deps.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
   }
 
   heard(): void {
-    this.#aliveAt = this.#parts.clock.monotonic();
+    this.#aliveAt = this.#deps.clock.monotonic();
     if (this.#failure === undefined || this.#ending.signal.aborted) return;
     if (this.#aliveAt - this.#openedAt < limits.raftHelloMillisecondsMax) return;
     this.#failure = undefined;
-    this.#parts.onRestored(this.#to);
+    this.#deps.onRestored(this.#to);
   }
 
   /** Ends the stream; the messages that wait go over a new one. */
   restart(): void {
-    this.#aliveAt = this.#parts.clock.monotonic();
+    this.#aliveAt = this.#deps.clock.monotonic();
     this.#ending.abort();
     this.#wake();
   }
@@ -173,14 +173,14 @@ class PeerLink {
     while (!this.#closing.signal.aborted && this.#queue.length > 0) {
       this.#ending = new AbortController();
       const { signal } = this.#ending;
-      this.#openedAt = this.#parts.clock.monotonic();
+      this.#openedAt = this.#deps.clock.monotonic();
       this.#aliveAt = this.#openedAt;
       try {
         await this.#client().exchange(this.#requests(signal), { signal });
       } catch (error) {
         if (!signal.aborted) {
           const { code } = ConnectError.from(error);
-          if (code !== this.#failure) this.#parts.onBroken(this.#to, error);
+          if (code !== this.#failure) this.#deps.onBroken(this.#to, error);
           this.#failure = code;
           // By the time the peer can be reached again, old messages would only delay new ones.
           this.#queue = [];
@@ -188,13 +188,13 @@ class PeerLink {
         }
       }
       this.#ending.abort();
-      await sleep(this.#parts.clock, limits.raftReconnectMilliseconds);
+      await sleep(this.#deps.clock, limits.raftReconnectMilliseconds);
     }
     this.#isRunning = false;
   }
 
   async *#requests(signal: AbortSignal) {
-    const { id, incarnation, groupId, ownAddress } = this.#parts;
+    const { id, incarnation, groupId, ownAddress } = this.#deps;
     yield { hail: { from: BigInt(id), to: BigInt(this.#to), groupId: groupId(), incarnation, address: ownAddress() } };
     while (!signal.aborted) {
       if (this.#queue.length === 0) {

@@ -8,7 +8,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type LogRecord, LogRecordSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
 import type { AppendWitness } from '../../lib/log/append-batch.js';
-import { Log, type LogParts } from '../../lib/log/log.js';
+import { Log, type LogDeps } from '../../lib/log/log.js';
 import type { ScannedRecord } from '../../lib/log/record.js';
 import type { RaftStorage } from '../../lib/raft/driver-deps.js';
 import type { Entry, HardState } from '../../lib/raft/entry.js';
@@ -19,8 +19,8 @@ import { entryMessage, entryOf, hardStateMessage, hardStateOf, safeNumber } from
 const recordType = 1;
 const recordVersion = 1;
 
-export interface RaftLogStoreParts
-  extends Omit<LogParts, 'durability' | 'segmentBytesTarget' | 'isSequence' | 'onDamage'> {
+export interface RaftLogStoreDeps
+  extends Omit<LogDeps, 'durability' | 'segmentBytesTarget' | 'isSequence' | 'onDamage'> {
   /** Frees some disk space for writes that cannot wait. */
   readonly makeRoom?: (() => Promise<void>) | undefined;
 }
@@ -38,7 +38,7 @@ interface Write {
 }
 
 export class RaftLogStore implements RaftStorage {
-  readonly #parts: RaftLogStoreParts;
+  readonly #deps: RaftLogStoreDeps;
   readonly #log: Log;
   /** Writes that wait for disk space, which the first of them lacked. They keep their order; the core only sees a slow disk. */
   #delayed: Write[] = [];
@@ -47,8 +47,8 @@ export class RaftLogStore implements RaftStorage {
   #hardState: HardState;
   #removing: Promise<void> = Promise.resolve();
 
-  private constructor(parts: RaftLogStoreParts, log: Log, lastIndexes: Map<number, number>, hardState: HardState) {
-    this.#parts = parts;
+  private constructor(deps: RaftLogStoreDeps, log: Log, lastIndexes: Map<number, number>, hardState: HardState) {
+    this.#deps = deps;
     this.#log = log;
     this.#lastIndexes = lastIndexes;
     this.#hardState = hardState;
@@ -56,13 +56,13 @@ export class RaftLogStore implements RaftStorage {
 
   /** Returns the store and what the disk holds: undefined if nothing. Throws `corrupt` if a part in between is missing. */
   static async open(
-    parts: RaftLogStoreParts,
+    deps: RaftLogStoreDeps,
   ): Promise<{ readonly store: RaftLogStore; readonly stored: StoredLog | undefined }> {
     const found: ScannedRecord[] = [];
     let damage: CairnError | undefined;
     const log = await Log.open(
       {
-        ...parts,
+        ...deps,
         durability: 'disk',
         segmentBytesTarget: limits.raftSegmentBytesTarget,
         isSequence: true,
@@ -83,7 +83,7 @@ export class RaftLogStore implements RaftStorage {
         lastIndexes.set(segment, Math.max(last, lastIndexes.get(segment) ?? 0));
       }
       const { stored } = recovered;
-      const store = new RaftLogStore(parts, log, lastIndexes, stored?.hardState ?? { term: 0, vote: 0, commit: 0 });
+      const store = new RaftLogStore(deps, log, lastIndexes, stored?.hardState ?? { term: 0, vote: 0, commit: 0 });
       return { store, stored };
     } catch (error) {
       await log.close();
@@ -115,7 +115,7 @@ export class RaftLogStore implements RaftStorage {
   }
 
   async #writeDelayed(): Promise<void> {
-    const { clock, makeRoom } = this.#parts;
+    const { clock, makeRoom } = this.#deps;
     // If no room can be made, there may be some after a while.
     await makeRoom?.().catch(() => {});
     await sleep(clock, limits.diskRetryMilliseconds);

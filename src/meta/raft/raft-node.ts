@@ -51,7 +51,7 @@ export interface RaftNodeOptions extends NewcomerOptions {
   readonly versionMax?: number;
 }
 
-export interface RaftNodeParts {
+export interface RaftNodeDeps {
   readonly options: RaftNodeOptions;
   readonly directory: string;
   /** The database of the metadata that this machine has kept alone so far, if there is one. A new group begins with it. */
@@ -71,7 +71,7 @@ export interface RaftNodeParts {
 const accountRows = prefixRange(textKey('auth/account/'));
 
 export class RaftNode implements PeerHost {
-  readonly #parts: RaftNodeParts;
+  readonly #deps: RaftNodeDeps;
   readonly #closing = new AbortController();
   readonly #replacedListeners = new Set<() => void>();
   readonly #cutOffListeners = new Set<() => void>();
@@ -95,14 +95,14 @@ export class RaftNode implements PeerHost {
   shelf!: SnapshotShelf;
   founders!: Founders;
 
-  private constructor(parts: RaftNodeParts) {
-    this.#parts = parts;
-    this.clock = parts.clock;
-    this.incarnation = Buffer.from(parts.random.bytes(16)).toString('hex');
+  private constructor(deps: RaftNodeDeps) {
+    this.#deps = deps;
+    this.clock = deps.clock;
+    this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
     // Every call to others while the node comes into its group adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
     this.#leader = new LeaderCalls({
-      clock: parts.clock,
+      clock: deps.clock,
       status: () => this.status(),
       clientOf: (id) => {
         const address = this.#addressOf(id);
@@ -112,8 +112,8 @@ export class RaftNode implements PeerHost {
   }
 
   /** Resolves when the node takes part; a founder waits for all the others. Aborting `signal` ends the waiting. */
-  static async open(parts: RaftNodeParts, signal?: AbortSignal): Promise<RaftNode> {
-    const node = new RaftNode(parts);
+  static async open(deps: RaftNodeDeps, signal?: AbortSignal): Promise<RaftNode> {
+    const node = new RaftNode(deps);
     const stop = () => node.#closing.abort();
     signal?.addEventListener('abort', stop);
     try {
@@ -128,7 +128,7 @@ export class RaftNode implements PeerHost {
   }
 
   async #open(): Promise<void> {
-    const { options, directory, fs, clock, random, logger, makeRoom } = this.#parts;
+    const { options, directory, fs, clock, random, logger, makeRoom } = this.#deps;
     const identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
     this.shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
@@ -161,7 +161,7 @@ export class RaftNode implements PeerHost {
     this.founders = new Founders(
       this.self,
       founders.map(({ name }) => name),
-      this.#parts.metadata !== undefined,
+      this.#deps.metadata !== undefined,
     );
     this.#listener.serve();
     this.#reportWaiting();
@@ -226,7 +226,7 @@ export class RaftNode implements PeerHost {
   }
 
   #reportWaiting(): void {
-    const { clock, onWaiting } = this.#parts;
+    const { clock, onWaiting } = this.#deps;
     if (this.#closing.signal.aborted) return;
     const awaited = (this.#driver?.leader ?? nobody) === nobody ? this.#silentPeers() : [];
     if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
@@ -241,7 +241,7 @@ export class RaftNode implements PeerHost {
       return voters.filter(({ id }) => id !== this.self.id && !this.#heard.has(id)).map(({ name }) => name);
     }
     const unmet = this.founders.names.filter((name) => !this.founders.members.some((met) => met.name === name));
-    return [...unmet, ...this.#parts.options.join];
+    return [...unmet, ...this.#deps.options.join];
   }
 
   #divergence({ subject }: CairnError): CairnError {
@@ -254,12 +254,12 @@ export class RaftNode implements PeerHost {
   }
 
   get secretPath(): string {
-    return secretPath(resolvePath(this.#parts.directory));
+    return secretPath(resolvePath(this.#deps.directory));
   }
 
   /** With mutual TLS the certificate of a caller shows that it is a node. */
   async isClosed(): Promise<boolean> {
-    if (this.#parts.options.tls !== undefined) return false;
+    if (this.#deps.options.tls !== undefined) return false;
     // A node that is still joining has yet to receive the accounts, and must not pass on the secret that it was given.
     if (!this.group!.members.some(({ id }) => id === this.self.id)) {
       throw new CairnError('unavailable', 'this node is joining its group');
@@ -268,13 +268,13 @@ export class RaftNode implements PeerHost {
   }
 
   #newcomer(secret = this.group?.groupId): Newcomer {
-    const { options, metadata, clock, fs } = this.#parts;
+    const { options, metadata, clock, fs } = this.#deps;
     const way = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
     return { options, metadata, way, founders: this.founders, versionMax: this.#versionMax };
   }
 
   #start(stored: Parameters<typeof recoverRaft>[0]): void {
-    const { random, clock, logger, onFailed } = this.#parts;
+    const { random, clock, logger, onFailed } = this.#deps;
     const machine = this.#machine!;
     const store = this.#log!;
     this.#driver = new RaftDriver<KvOutcome, SnapshotFile>(
@@ -306,7 +306,7 @@ export class RaftNode implements PeerHost {
               },
             );
           },
-          discardSnapshot: ({ path }) => void this.#parts.fs.remove(path).catch(() => {}),
+          discardSnapshot: ({ path }) => void this.#deps.fs.remove(path).catch(() => {}),
         },
         stateMachine: machine,
         soon: (callback) => void setImmediate(callback),
@@ -348,13 +348,13 @@ export class RaftNode implements PeerHost {
   #fetchSnapshot(from: NodeId, index: number): Promise<SnapshotFile> {
     const address = this.#addressOf(from);
     if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
-    const { fs } = this.#parts;
+    const { fs } = this.#deps;
     const target = { fs, directory: this.shelf.directory };
     return fetchSnapshot(this.#links.clientAt(address), { ...this.#asker(), index }, target, this.#closing.signal);
   }
 
   get #versionMax(): number {
-    return this.#parts.options.versionMax ?? newestVersion;
+    return this.#deps.options.versionMax ?? newestVersion;
   }
 
   get group(): Group | undefined {

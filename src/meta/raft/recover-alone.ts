@@ -17,7 +17,7 @@ import { readNodeFile } from './node-file.js';
 import { RaftLogStore } from './raft-log-store.js';
 import { SnapshotShelf } from './snapshot-store.js';
 
-export interface RecoverParts {
+export interface RecoverDeps {
   /** The directory of the node, which must not be running. */
   readonly directory: string;
   readonly fs: FileSystem;
@@ -41,7 +41,7 @@ export async function lastEntryOf({
   fs,
   clock,
   random,
-}: RecoverParts): Promise<{ term: number; index: number }> {
+}: RecoverDeps): Promise<{ term: number; index: number }> {
   const { store, stored } = await RaftLogStore.open({ fs, directory: join(directory, 'log'), random, clock });
   await store.close();
   if (stored === undefined) throw new CairnError('corrupt', 'the node has lost its log');
@@ -50,8 +50,8 @@ export async function lastEntryOf({
 }
 
 /** Throws `not_found` if the directory holds no node of a group. May be called again after a failure. */
-export async function recoverAlone(parts: RecoverParts): Promise<Recovered> {
-  const { directory, fs, clock, random, txnFor } = parts;
+export async function recoverAlone(deps: RecoverDeps): Promise<Recovered> {
+  const { directory, fs, clock, random, txnFor } = deps;
   const identity = await readNodeFile(fs, directory);
   if (identity?.hasBegun !== true) throw new CairnError('not_found', `${directory} holds no node of a group`);
   const shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));

@@ -11,7 +11,7 @@ import { encodeState, stateKey } from '../rows.js';
 
 const takenName = 'taken-over';
 
-export interface TakeOverParts {
+export interface TakeOverDeps {
   readonly fs: FileSystem;
   /** The database of a `LevelKv`, which nobody has open. */
   readonly from: string;
@@ -23,7 +23,7 @@ export interface TakeOverParts {
 }
 
 /** Moves the database. Until that has happened, the machine alone can still go on with it. Durable when it resolves. */
-export async function takeOver({ fs, from, directory, rows, level }: TakeOverParts): Promise<void> {
+export async function takeOver({ fs, from, directory, rows, level }: TakeOverDeps): Promise<void> {
   const db = await openLevelRowDb(from, level);
   const state = await KvState.open(db);
   const { revision, compacted } = state;

@@ -2,20 +2,20 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
-import { NewParts, type NewPartsParts } from '../../store/gc/new-blobs.js';
+import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
 import { type BlockNode, type BlockPart, encodeBlockNode } from './block-node.js';
 import type { BlockNodes } from './block-tree.js';
 import { readBlockNode } from './read-node.js';
 
 export class NewBlocks implements BlockNodes {
-  readonly #store: NewPartsParts['store'];
+  readonly #store: NewPartsDeps['store'];
   readonly #stored: NewParts;
   /** To be called when a version has the blocks, or none will. */
   readonly release: () => void;
 
-  constructor(parts: NewPartsParts) {
-    this.#store = parts.store;
-    this.#stored = new NewParts(parts);
+  constructor(deps: NewPartsDeps) {
+    this.#store = deps.store;
+    this.#stored = new NewParts(deps);
     this.release = this.#stored.release;
   }
 

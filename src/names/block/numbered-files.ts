@@ -18,7 +18,7 @@ import { blockIndexEnd, blocksIn, type PlacedBlock, withBlocks, withoutEnd } fro
 import { NewBlocks } from './new-blocks.js';
 import { readBlockNode } from './read-node.js';
 
-export interface NumberedFilesParts {
+export interface NumberedFilesDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly kv: KvStore;
@@ -49,11 +49,11 @@ export interface PruneBlocksOptions {
 type Change = (before: BlockVersion | undefined) => Promise<Pick<BlockVersion, 'tree' | 'end'>>;
 
 export class NumberedFiles {
-  readonly #parts: NumberedFilesParts;
+  readonly #deps: NumberedFilesDeps;
   readonly #turns = new NameLocks();
 
-  constructor(parts: NumberedFilesParts) {
-    this.#parts = parts;
+  constructor(deps: NumberedFilesDeps) {
+    this.#deps = deps;
   }
 
   /** The newest version, or the one of this number. Throws `not_found` if there is none. */
@@ -61,14 +61,14 @@ export class NumberedFiles {
     const { row } = await this.#read(ino);
     if (version === undefined || version === row.version) return row;
     const isPossible = version >= 1 && version < row.version;
-    const item = isPossible ? await this.#parts.kv.get(blockKeys.version(ino, version)) : undefined;
+    const item = isPossible ? await this.#deps.kv.get(blockKeys.version(ino, version)) : undefined;
     if (item === undefined) throw new CairnError('not_found', `file ${ino} has no version ${version}`);
     return decodeBlockVersion(item.value);
   }
 
   /** All places from `start` to `end` − 1, in order, holes included. */
   async *places({ tree }: BlockVersion, start: number, end: number): AsyncGenerator<BlockPlace> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     let next = start;
     for await (const placed of blocksIn({ read: (hash) => readBlockNode(store, hash) }, tree, start, end)) {
       for (; next < placed.index; next++) yield { index: next, block: undefined };
@@ -81,7 +81,7 @@ export class NumberedFiles {
   /** For blocks that are going to be written into this file. The caller releases it. */
   newBlocks(ino: bigint): NewBlocks {
     checkIno(ino);
-    return new NewBlocks(this.#parts);
+    return new NewBlocks(this.#deps);
   }
 
   /** Puts the block at its place, or at the end, and returns where it is. */
@@ -130,12 +130,12 @@ export class NumberedFiles {
   async versions(ino: bigint, { before, limit }: ListBlockVersionsOptions): Promise<BlockVersion[]> {
     await this.#read(ino);
     const after = before === undefined ? undefined : blockKeys.version(ino, before);
-    const { items } = await this.#parts.kv.range(prefixRange(blockKeys.versions(ino)), { after, limit });
+    const { items } = await this.#deps.kv.range(prefixRange(blockKeys.versions(ino)), { after, limit });
     return items.map(({ value }) => decodeBlockVersion(value));
   }
 
   countVersions(ino: bigint): Promise<number> {
-    return this.#parts.kv.count(prefixRange(blockKeys.versions(ino)));
+    return this.#deps.kv.count(prefixRange(blockKeys.versions(ino)));
   }
 
   /**
@@ -144,7 +144,7 @@ export class NumberedFiles {
    */
   async prune(ino: bigint, rule: KeepRule, { before, isQuestion }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
-    const { kv, store, retention } = this.#parts;
+    const { kv, store, retention } = this.#deps;
     const { item } = await this.#read(ino);
     const pruned = await unkept(this.#allVersions(ino), rule, before);
     if (isQuestion || pruned.length === 0) return pruned;
@@ -161,7 +161,7 @@ export class NumberedFiles {
 
   /** The newest version of each file whose number is greater than `after`, in order of the numbers. */
   async list(after: bigint, limit: number): Promise<BlockVersion[]> {
-    const { items } = await this.#parts.kv.range(prefixRange(blockKeys.files()), {
+    const { items } = await this.#deps.kv.range(prefixRange(blockKeys.files()), {
       after: blockKeys.file(after),
       limit,
     });
@@ -170,7 +170,7 @@ export class NumberedFiles {
 
   /** Deletes the file with all its versions; the newest goes last, so an interruption leaves a whole file. `not_found` if there is none. */
   async remove(ino: bigint): Promise<void> {
-    const { kv, store, retention } = this.#parts;
+    const { kv, store, retention } = this.#deps;
     const removePage = async (): Promise<'removed' | 'more' | undefined> => {
       const { item, row } = await this.#read(ino);
       const newest = blockKeys.version(ino, row.version);
@@ -187,14 +187,14 @@ export class NumberedFiles {
       return more ? 'more' : 'removed';
     };
     await this.#turns.hold(`${ino}`, async () => {
-      while ((await untilCommitted(this.#parts, removePage)) === 'more');
+      while ((await untilCommitted(this.#deps, removePage)) === 'more');
     });
   }
 
   async *#allVersions(ino: bigint): AsyncGenerator<BlockVersion> {
     let after: Uint8Array | undefined;
     for (let more = true; more; ) {
-      const page = await this.#parts.kv.range(prefixRange(blockKeys.versions(ino)), { after });
+      const page = await this.#deps.kv.range(prefixRange(blockKeys.versions(ino)), { after });
       for (const { value } of page.items) yield decodeBlockVersion(value);
       after = page.items.at(-1)?.key;
       more = page.more;
@@ -202,7 +202,7 @@ export class NumberedFiles {
   }
 
   #change(ino: bigint, added: NewBlocks, change: Change): Promise<BlockVersion> {
-    const { kv, retention, clock } = this.#parts;
+    const { kv, retention, clock } = this.#deps;
     const key = blockKeys.file(ino);
     const attempt = async (): Promise<BlockVersion | undefined> => {
       const found = await kv.get(key);
@@ -229,12 +229,12 @@ export class NumberedFiles {
       return succeeded ? latest : undefined;
     };
     // Only writers on other servers are left to be faster.
-    return this.#turns.hold(`${ino}`, () => untilCommitted(this.#parts, attempt));
+    return this.#turns.hold(`${ino}`, () => untilCommitted(this.#deps, attempt));
   }
 
   async #read(ino: bigint): Promise<{ readonly item: KeyValue; readonly row: BlockVersion }> {
     checkIno(ino);
-    const item = await this.#parts.kv.get(blockKeys.file(ino));
+    const item = await this.#deps.kv.get(blockKeys.file(ino));
     if (item === undefined) throw noFile(ino);
     return { item, row: decodeBlockVersion(item.value) };
   }

@@ -16,7 +16,7 @@ import { type Manifest, ManifestBuilder } from '../../format/chunk/manifest-buil
 import { ChunkBuffer } from './chunk-buffer.js';
 import type { ChunkSpill } from './chunk-spill.js';
 
-export interface ChunkWriterParts {
+export interface ChunkWriterDeps {
   readonly store: Pick<BlobStore, 'stat' | 'write'>;
   readonly chunking: Chunking;
   readonly budget: ByteBudget;
@@ -35,7 +35,7 @@ interface OpenChunk {
 
 /** Calls must not overlap. After a failure, only `discard` may be called. */
 export class ChunkWriter {
-  readonly #parts: ChunkWriterParts;
+  readonly #deps: ChunkWriterDeps;
   readonly #cutter: StreamCutter;
   readonly #builder: ManifestBuilder;
   readonly #writes: Promise<void>[] = [];
@@ -43,10 +43,10 @@ export class ChunkWriter {
   /** The buffer of a stored chunk, kept for another one, since new memory costs more. */
   #spare: ChunkBuffer | undefined;
 
-  constructor(parts: ChunkWriterParts) {
-    this.#parts = parts;
-    this.#cutter = new StreamCutter(createCutter(parts.chunking));
-    this.#builder = parts.builder ?? new ManifestBuilder(parts.store);
+  constructor(deps: ChunkWriterDeps) {
+    this.#deps = deps;
+    this.#cutter = new StreamCutter(createCutter(deps.chunking));
+    this.#builder = deps.builder ?? new ManifestBuilder(deps.store);
   }
 
   /** Has all whole chunks of the file so far. They are durable after `settle`. */
@@ -122,7 +122,7 @@ export class ChunkWriter {
   }
 
   #openChunk(): OpenChunk {
-    const buffer = this.#spare ?? new ChunkBuffer(this.#parts.budget);
+    const buffer = this.#spare ?? new ChunkBuffer(this.#deps.budget);
     this.#spare = undefined;
     return { sha256: createHash('sha256'), buffer, spill: undefined, size: 0 };
   }
@@ -133,7 +133,7 @@ export class ChunkWriter {
   }
 
   async #spill(open: OpenChunk): Promise<void> {
-    const spill = await this.#parts.openSpill();
+    const spill = await this.#deps.openSpill();
     open.spill = spill;
     await spill.append(open.buffer.bytes);
     open.buffer.release();
@@ -159,7 +159,7 @@ export class ChunkWriter {
   }
 
   async #write(digest: Chunk['digest'], buffer: ChunkBuffer): Promise<void> {
-    const { store } = this.#parts;
+    const { store } = this.#deps;
     try {
       // A small one is not worth the question: the store writes it only if it does not have it.
       const isSmall = digest.size <= limits.packedBlobBytesMax;

@@ -28,7 +28,7 @@ import { ListMarks } from './list-marks.js';
 import type { FoundVersion } from './open-file.js';
 import { readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
-import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderParts } from './version-adder.js';
+import { type Condition, type NewVersion, nextVersion, VersionAdder, type VersionAdderDeps } from './version-adder.js';
 
 export interface PruneOptions {
   /** Only versions older than this one. */
@@ -38,16 +38,16 @@ export interface PruneOptions {
 }
 
 export class FileCatalog {
-  readonly #parts: VersionAdderParts;
+  readonly #deps: VersionAdderDeps;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
   readonly #marks = new ListMarks();
 
-  constructor(parts: VersionAdderParts) {
-    this.#parts = parts;
-    this.#adder = new VersionAdder(parts);
+  constructor(deps: VersionAdderDeps) {
+    this.#deps = deps;
+    this.#adder = new VersionAdder(deps);
     this.#remover = new FileRemover({
-      ...{ kv: parts.kv, adder: this.#adder },
+      ...{ kv: deps.kv, adder: this.#adder },
       read: (fileId) => this.#readById(fileId),
       letGo: (manifests) => this.#letGo(manifests),
     });
@@ -69,8 +69,8 @@ export class FileCatalog {
       const found = await this.#readById(fileId);
       when?.(fileInfo(found.row, found.row.latest));
       const { manifest, contentType } = await this.#version(found.row, version);
-      const row = nextVersion(this.#parts.clock, found.row, { manifest, contentType });
-      const { kv } = this.#parts;
+      const row = nextVersion(this.#deps.clock, found.row, { manifest, contentType });
+      const { kv } = this.#deps;
       const { succeeded } = await putVersions(kv, kv, [{ before: found, row }]);
       return succeeded ? fileInfo(row, row.latest) : undefined;
     });
@@ -94,7 +94,7 @@ export class FileCatalog {
    */
   async list(prefix: string, request: PageRequest): Promise<PageOf<FileInfo>> {
     const { page, pageSize, skip } = resolvePage(request);
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     const range = prefixRange(fileKeys.byName(prefix));
     const { revision, counts } = await this.#allCounts();
     this.#marks.turnTo(revision);
@@ -127,7 +127,7 @@ export class FileCatalog {
     for (let newest = from; newest > 0; newest -= step) {
       const oldest = Math.max(1, newest - step + 1);
       const range = { start: fileKeys.version(fileId, oldest), end: fileKeys.version(fileId, newest + 1) };
-      const { items } = await this.#parts.kv.range(range);
+      const { items } = await this.#deps.kv.range(range);
       yield* items.map(({ value }) => decodeVersionRow(value)).reverse();
     }
   }
@@ -148,7 +148,7 @@ export class FileCatalog {
   /** Whether they were removed: not, when the file or its counts changed since they were read. The latest version must stay. */
   async #remove({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<boolean> {
     const { fileId, name } = row;
-    const counts = await readCounts(this.#parts.kv, fileId);
+    const counts = await readCounts(this.#deps.kv, fileId);
     const sumOf = (field: 'chunkCount' | 'bytes') => versions.reduce((sum, { manifest }) => sum + manifest[field], 0);
     const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
     const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
@@ -160,7 +160,7 @@ export class FileCatalog {
       chunks: row.chunks - chunks,
       bytes: row.bytes - bytes,
     });
-    const { succeeded } = await this.#parts.kv.txn({
+    const { succeeded } = await this.#deps.kv.txn({
       compares: [unchanged(item.key, item), unchanged(counts.key, counts.item)],
       success: [
         { kind: 'put', key: fileKeys.byId(fileId), value },
@@ -180,7 +180,7 @@ export class FileCatalog {
   }
 
   #letGo(manifests: readonly BlobHash[]): void {
-    const { store, retention } = this.#parts;
+    const { store, retention } = this.#deps;
     retention.letGo(manifestsNeed(store, manifests));
   }
 
@@ -190,13 +190,13 @@ export class FileCatalog {
 
   /** The counts of all files together, with the revision of the last change of any file. */
   async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
-    const { items } = await this.#parts.kv.range(prefixRange(fileKeys.counts()));
+    const { items } = await this.#deps.kv.range(prefixRange(fileKeys.counts()));
     const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
     return { revision, counts: items.map(({ value }) => decodeCounts(value)).reduce(sumCounts, noFiles) };
   }
 
   async #read(key: Uint8Array): Promise<FoundFile | undefined> {
-    return foundFile(await this.#parts.kv.get(key));
+    return foundFile(await this.#deps.kv.get(key));
   }
 
   async #readById(fileId: string): Promise<FoundFile> {
@@ -208,7 +208,7 @@ export class FileCatalog {
   async #version({ fileId, latest }: FileRow, version: number): Promise<VersionRow> {
     if (version === latest.version) return latest;
     const exists = Number.isInteger(version) && version >= 1 && version < latest.version;
-    const item = exists ? await this.#parts.kv.get(fileKeys.version(fileId, version)) : undefined;
+    const item = exists ? await this.#deps.kv.get(fileKeys.version(fileId, version)) : undefined;
     if (item === undefined) throw notFound(`${fileId} has no version ${version}`, fileId, version);
     return decodeVersionRow(item.value);
   }

@@ -13,7 +13,7 @@ import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fi
 import type { FoundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
 
-export interface FileRemoverParts {
+export interface FileRemoverDeps {
   readonly kv: KvStore;
   readonly adder: Pick<VersionAdder, 'change'>;
   /** Throws `not_found` if there is no such file. */
@@ -35,12 +35,12 @@ interface AllowedRemoval extends FoundFile {
 }
 
 export class FileRemover {
-  readonly #parts: FileRemoverParts;
+  readonly #deps: FileRemoverDeps;
   /** By rows of counts, in the order of the calls. Needs no limit of its own: each belongs to a request. */
   readonly #waiting = new Map<string, Set<Removal>>();
 
-  constructor(parts: FileRemoverParts) {
-    this.#parts = parts;
+  constructor(deps: FileRemoverDeps) {
+    this.#deps = deps;
   }
 
   /** Throws `not_found` if there is no such file. */
@@ -69,7 +69,7 @@ export class FileRemover {
     while (waiting.size > 0) {
       let taken: Removal[] = [];
       try {
-        await this.#parts.adder.change(async () => {
+        await this.#deps.adder.change(async () => {
           taken = take(waiting, taken.length === 0 ? limits.filesDeletedAtOnceCountMax : 1);
           return (await this.#remove(await this.#readAllowed(taken))) || undefined;
         });
@@ -84,7 +84,7 @@ export class FileRemover {
   async #readAllowed(removals: readonly Removal[]): Promise<AllowedRemoval[]> {
     const read = async (removal: Removal): Promise<AllowedRemoval[]> => {
       try {
-        const { item, row } = await this.#parts.read(removal.fileId);
+        const { item, row } = await this.#deps.read(removal.fileId);
         removal.when?.(fileInfo(row, row.latest));
         return [{ item, row, removal }];
       } catch (error) {
@@ -102,7 +102,7 @@ export class FileRemover {
   /** Whether they were removed: not, when one of the files or their counts changed since they were read. */
   async #remove(files: readonly AllowedRemoval[]): Promise<boolean> {
     if (files.length === 0) return true;
-    const { kv, letGo } = this.#parts;
+    const { kv, letGo } = this.#deps;
     const rows = files.map(({ row }) => row);
     const counts = await readCounts(kv, rows[0]!.fileId);
     const left = rows
@@ -125,7 +125,7 @@ export class FileRemover {
     const roots: BlobHash[] = [];
     let after: Uint8Array | undefined;
     for (let more = true; more; ) {
-      const page = await this.#parts.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
+      const page = await this.#deps.kv.range(prefixRange(fileKeys.versions(fileId)), { after });
       roots.push(...page.items.map(manifestOf));
       after = page.items.at(-1)?.key;
       more = page.more;
@@ -135,7 +135,7 @@ export class FileRemover {
 
   /** Of a file that is gone, so that nobody can find them any more. */
   async #deleteVersions(fileId: string): Promise<void> {
-    const { kv, letGo } = this.#parts;
+    const { kv, letGo } = this.#deps;
     for (let more = true; more; ) {
       const page = await kv.range(prefixRange(fileKeys.versions(fileId)));
       const [first, last] = [page.items[0], page.items.at(-1)];

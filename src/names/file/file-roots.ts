@@ -6,7 +6,7 @@ import { type ManifestBuilder, savedNodes } from '../../format/chunk/manifest-bu
 import type { ManifestNode } from '../../format/chunk/manifest-node.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 import { keyText } from '../../meta/keys.js';
-import type { RootParts } from '../../store/gc/data-kind.js';
+import type { RootDeps } from '../../store/gc/data-kind.js';
 import type { Marks, Need, RootKind } from '../../store/gc/root.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
 import { decodeUploadRow, uploadKeys } from './upload-rows.js';
@@ -15,7 +15,7 @@ const versionsPrefix = Buffer.from(fileKeys.allVersions()).toString();
 const sessionsPrefix = Buffer.from(uploadKeys.sessions()).toString();
 const chunksPrefix = Buffer.from(uploadKeys.allChunks()).toString();
 
-export function fileRoots({ store, kv }: RootParts): RootKind {
+export function fileRoots({ store, kv }: RootDeps): RootKind {
   const idOf = (key: Uint8Array) => keyText(key).slice(versionsPrefix.length).split('/')[0]!;
   const nameOf = async (fileId: string) => {
     const file = await kv.get(fileKeys.byId(fileId));
@@ -39,7 +39,7 @@ export function fileRoots({ store, kv }: RootParts): RootKind {
   };
 }
 
-export function uploadRoots({ store, kv }: RootParts): RootKind[] {
+export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
   const uploads: RootKind = {
     prefix: chunksPrefix,
     groupOf: () => chunksPrefix,

@@ -33,7 +33,7 @@ import { storeWhole } from './store-whole.js';
 import { storedManifest } from './stored-manifest.js';
 import type { Condition } from './version-adder.js';
 
-export interface FileServiceParts {
+export interface FileServiceDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly kv: KvStore;
@@ -67,15 +67,15 @@ export interface WhichVersion {
 }
 
 export class FileService {
-  readonly #parts: FileServiceParts;
+  readonly #deps: FileServiceDeps;
   readonly #catalog: FileCatalog;
   /** Longest file that is stored without cutting it. */
   readonly #wholeBytesMax: number;
 
-  constructor(parts: FileServiceParts) {
-    this.#parts = parts;
-    this.#catalog = parts.catalog ?? new FileCatalog(parts);
-    this.#wholeBytesMax = Math.min(uncutBytesMax(parts.chunking), limits.packedBlobBytesMax);
+  constructor(deps: FileServiceDeps) {
+    this.#deps = deps;
+    this.#catalog = deps.catalog ?? new FileCatalog(deps);
+    this.#wholeBytesMax = Math.min(uncutBytesMax(deps.chunking), limits.packedBlobBytesMax);
   }
 
   /**
@@ -90,8 +90,8 @@ export class FileService {
     checkFileName(name);
     checkContentType(contentType);
     await this.#catalog.checkNew({ name, ifExists, when });
-    const { retention } = this.#parts;
-    const store = copiesMin ? new CopyingStore(this.#parts.store, copiesMin) : this.#parts.store;
+    const { retention } = this.#deps;
+    const store = copiesMin ? new CopyingStore(this.#deps.store, copiesMin) : this.#deps.store;
     const { deletedCount } = retention;
     const builder = new ManifestBuilder(store);
     const need = builderNeed(store, builder);
@@ -123,7 +123,7 @@ export class FileService {
   ): Promise<FileInfo> {
     checkFileName(name);
     checkContentType(contentType);
-    const { store, retention } = this.#parts;
+    const { store, retention } = this.#deps;
     const { deletedCount } = retention;
     const manifest = await storedManifest(store, root, signal);
     return this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount, keepsEqual: true });
@@ -140,7 +140,7 @@ export class FileService {
       if (expectedSize !== undefined && source.length !== expectedSize) throw wrongSize(expectedSize, source.length);
       return storeWhole(store, builder, source);
     }
-    const { chunking, budget } = this.#parts;
+    const { chunking, budget } = this.#deps;
     const openSpill = async () => new StoreSpill(store);
     return receive(new ChunkWriter({ store, chunking, budget, openSpill, builder }), source, expectedSize, signal);
   }
@@ -157,7 +157,7 @@ export class FileService {
 
   /** Throws `not_found` if there is no such file or version. The result need not be closed. */
   async open(fileId: string, options: WhichVersion = {}): Promise<OpenFile> {
-    const { store, budget, clock } = this.#parts;
+    const { store, budget, clock } = this.#deps;
     return openFile(await this.find(fileId, options), { store, budget, clock, hold: (root) => this.hold(root) });
   }
 
@@ -168,7 +168,7 @@ export class FileService {
 
   /** Keeps what a version needs, also when the file is deleted, until the returned function is called. */
   hold(manifest: BlobHash): () => void {
-    const { store, retention } = this.#parts;
+    const { store, retention } = this.#deps;
     return retention.hold(manifestsNeed(store, [manifest]));
   }
 
@@ -189,7 +189,7 @@ export class FileService {
     after,
     pageSize,
   }: Pick<FolderRequest, 'prefix' | 'after'> & Pick<PageRequest, 'pageSize'>): Promise<FolderPage> {
-    return listFolder(this.#parts.kv, { prefix, after, limit: resolvePage({ pageSize }).pageSize });
+    return listFolder(this.#deps.kv, { prefix, after, limit: resolvePage({ pageSize }).pageSize });
   }
 
   /** Deletes a file with all its versions. Throws `not_found` if there is no such file. */
@@ -227,7 +227,7 @@ export class FileService {
     const { page, pageSize, skip } = chunksPage(request);
     const { manifest } = await this.#catalog.find(fileId, version);
     return {
-      items: await listChunks(this.#parts.store, manifest, skip, pageSize),
+      items: await listChunks(this.#deps.store, manifest, skip, pageSize),
       total: manifest.chunkCount,
       page,
       pageSize,

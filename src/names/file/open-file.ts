@@ -6,7 +6,7 @@ import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { encodeBranch, encodeLeaf } from '../../format/chunk/manifest-node.js';
 import { loadManifestNode } from '../../format/chunk/manifest-reader.js';
 import type { FileInfo } from './file-info.js';
-import { type ReadFileParts, readFile } from './read-file.js';
+import { type ReadFileDeps, readFile } from './read-file.js';
 
 export interface FileReadOptions {
   /** Ends the reading with `canceled`. */
@@ -32,12 +32,12 @@ export interface FoundVersion {
   readonly manifest: Manifest;
 }
 
-export interface OpenFileParts extends Pick<ReadFileParts, 'store' | 'budget' | 'clock'> {
+export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'clock'> {
   /** Keeps what the manifest with this root needs, until the returned function is called. */
   hold(root: BlobHash): () => void;
 }
 
-export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileParts): OpenFile {
+export function openFile({ info, manifest }: FoundVersion, { store, budget, clock, hold }: OpenFileDeps): OpenFile {
   return {
     info,
     async manifestRoot() {

@@ -16,7 +16,7 @@ import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
 import { type CutPiece, PieceAhead } from './piece-ahead.js';
 
-export interface ReadFileParts {
+export interface ReadFileDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly manifest: Manifest;
   /** Lies inside the file. */
@@ -33,15 +33,15 @@ export interface ReadFileParts {
  * Pieces have 64 KiB at first, and up to 1 MiB as the budget grants it. They belong to
  * the caller, unless `recycles` is set. Fails with `canceled` once the signal is raised.
  */
-export async function* readFile(parts: ReadFileParts): AsyncGenerator<Uint8Array> {
-  const size = new PieceSize(parts.budget);
-  const buffers = parts.recycles && new BufferPair();
-  const pieces = cutPieces(parts, size, buffers);
+export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
+  const size = new PieceSize(deps.budget);
+  const buffers = deps.recycles && new BufferPair();
+  const pieces = cutPieces(deps, size, buffers);
   const onStalled = () => {
     size.shrink();
     buffers?.forget();
   };
-  const ask = () => new PieceAhead(pieces, parts.clock, onStalled);
+  const ask = () => new PieceAhead(pieces, deps.clock, onStalled);
   let ahead = ask();
   try {
     for (let piece = await ahead.take(); piece !== undefined; piece = await ahead.take()) {
@@ -57,11 +57,11 @@ export async function* readFile(parts: ReadFileParts): AsyncGenerator<Uint8Array
 }
 
 async function* cutPieces(
-  parts: ReadFileParts,
+  deps: ReadFileDeps,
   size: PieceSize,
   buffers: BufferPair | undefined,
 ): AsyncGenerator<CutPiece> {
-  const { store, manifest, range, signal } = parts;
+  const { store, manifest, range, signal } = deps;
   for await (const { chunk, handle } of openChunks(store, new ManifestReader(store, manifest).chunksIn(range))) {
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {

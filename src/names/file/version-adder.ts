@@ -24,7 +24,7 @@ import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from '
 import { refuseMissingChunks } from './missing-chunks.js';
 import { type AddedVersion, type Beside, type FoundFile, foundFile, putVersions } from './put-versions.js';
 
-export interface VersionAdderParts {
+export interface VersionAdderDeps {
   readonly store: Pick<BlobStore, 'open' | 'stat' | 'write'>;
   readonly retention: Retention;
   readonly kv: KvStore;
@@ -62,7 +62,7 @@ interface Waiting {
 }
 
 export class VersionAdder {
-  readonly #parts: VersionAdderParts;
+  readonly #deps: VersionAdderDeps;
   /** Needs no limit of its own: each belongs to a request. */
   #waiting: Waiting[] = [];
   #isAdding = false;
@@ -73,8 +73,8 @@ export class VersionAdder {
   /** Resolves when changes have been made that others had outrun. Before that, nothing more is added together. */
   #outrun: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: VersionAdderParts) {
-    this.#parts = parts;
+  constructor(deps: VersionAdderDeps) {
+    this.#deps = deps;
   }
 
   /** Makes a file, or a new version of the file that has the name. Throws `conflict` if one of its blobs was deleted meanwhile. */
@@ -85,7 +85,7 @@ export class VersionAdder {
     const needsFile = added.when !== undefined || added.beside !== undefined || added.keepsEqual;
     if (isLarge || needsFile) return this.#addAlone(added);
     // Nor for blobs that have to be copied again. Later looks find them.
-    const { deletedCount } = this.#parts.retention;
+    const { deletedCount } = this.#deps.retention;
     await this.#refuseMissing(added);
     return new Promise((resolve, reject) => {
       this.#waiting.push({ added: { ...added, deletedCount }, resolve, reject });
@@ -108,7 +108,7 @@ export class VersionAdder {
       const taken = this.#take();
       const groups: Promise<void>[] = [];
       // New files that begin together are counted in one row, and each group has another.
-      let countsRow = this.#parts.random.bytes(1)[0]!;
+      let countsRow = this.#deps.random.bytes(1)[0]!;
       for (let at = 0; at < taken.length; at += limits.versionsAddedAtOnceCountMax) {
         const idStart = toHex(Uint8Array.of(countsRow++));
         groups.push(this.#addTogether(taken.slice(at, at + limits.versionsAddedAtOnceCountMax), idStart));
@@ -154,7 +154,7 @@ export class VersionAdder {
         const some = [...open];
         if (some.length === 0) return;
         const versions = some.map((one) => this.#versionOf(one.added, files.get(one), idStart));
-        const put = () => putVersions(this.#parts.kv, writer, versions);
+        const put = () => putVersions(this.#deps.kv, writer, versions);
         // Files that exist are counted in many rows, at which groups would meet.
         const { succeeded, found } = await (tries === 0 ? put() : this.#countsRows.hold('', put));
         if (succeeded) {
@@ -166,7 +166,7 @@ export class VersionAdder {
       }
     };
     try {
-      await this.#parts.retention.storing(look, add);
+      await this.#deps.retention.storing(look, add);
       for (const { added, resolve, reject } of open) this.#addAlone(added).then(resolve, reject);
     } catch (error) {
       for (const { reject } of open) reject(error);
@@ -186,13 +186,13 @@ export class VersionAdder {
         }
         const version = this.#versionOf(added, found, this.#randomHex(1));
         const { row } = version;
-        const put = () => putVersions(this.#parts.kv, writer, [version]);
+        const put = () => putVersions(this.#deps.kv, writer, [version]);
         const { succeeded } = await this.#countsRows.hold(countsRowOf(row.fileId), put);
         if (succeeded) return fileInfo(row, row.latest);
         await added.beside?.check();
         return undefined;
       });
-    return this.#parts.retention.storing(
+    return this.#deps.retention.storing(
       () => this.#refuseMissing(added),
       (writer) => this.#names.hold(added.name, () => add(writer)),
     );
@@ -201,7 +201,7 @@ export class VersionAdder {
   /** As `untilCommitted`, for every change of a file. When others have outrun it a few times, those that are added together wait. */
   change<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     let tries = 0;
-    const changing: Promise<T> = untilCommitted(this.#parts, () => {
+    const changing: Promise<T> = untilCommitted(this.#deps, () => {
       tries += 1;
       if (tries === 5) this.#outrun = Promise.allSettled([this.#outrun, changing]);
       return attempt();
@@ -210,20 +210,20 @@ export class VersionAdder {
   }
 
   async #refuseMissing({ deletedCount, manifest }: NewVersion): Promise<void> {
-    const { store, retention } = this.#parts;
+    const { store, retention } = this.#deps;
     if (deletedCount !== retention.deletedCount) await refuseMissingChunks(store, manifest);
   }
 
   /** The file that has the name. */
   async #find(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<FoundFile | undefined> {
-    const found = foundFile(await this.#parts.kv.get(fileKeys.byName(added.name)));
+    const found = foundFile(await this.#deps.kv.get(fileKeys.byName(added.name)));
     refuseTaken(added, found);
     return found;
   }
 
   /** `idStart` begins the id if the file is new. */
   #versionOf(added: NewVersion, before: FoundFile | undefined, idStart: string): AddedVersion {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { beside } = added;
     if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), beside };
     const { name, manifest, contentType } = added;
@@ -242,7 +242,7 @@ export class VersionAdder {
   }
 
   #randomHex(bytes: number): string {
-    return toHex(this.#parts.random.bytes(bytes));
+    return toHex(this.#deps.random.bytes(bytes));
   }
 }
 

@@ -11,7 +11,7 @@ import { checkName } from '../tree/tree-reference.js';
 import { pinNeed } from './pin-roots.js';
 import { decodePin, encodePin, type Pin, pinKeys } from './pin-rows.js';
 
-export interface PinsParts {
+export interface PinsDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
   readonly kv: KvStore;
@@ -27,14 +27,14 @@ export interface ListPinsOptions {
 }
 
 export class Pins {
-  constructor(private readonly parts: PinsParts) {}
+  constructor(private readonly deps: PinsDeps) {}
 
   /**
    * Adds a pin, durably. One that exists stays as it is. `look` must fail unless all that the pin will need is present.
    */
   async add(added: Omit<Pin, 'addedAt'>, look: () => Promise<void>): Promise<Pin> {
     checkName('pin', added.name);
-    const { kv, clock, retention } = this.parts;
+    const { kv, clock, retention } = this.deps;
     const key = pinKeys.pin(added.name, added.blob);
     return retention.storing(look, async (writer) => {
       const found = await kv.get(key);
@@ -48,18 +48,18 @@ export class Pins {
   /** In order of the names' bytes, and of digests. */
   async list({ name, after, limit }: ListPinsOptions): Promise<Pin[]> {
     const from = after && pinKeys.pin(after.name, after.blob);
-    const { items } = await this.parts.kv.range(this.#rangeOf(name), { after: from, limit });
+    const { items } = await this.deps.kv.range(this.#rangeOf(name), { after: from, limit });
     return items.map(({ value }) => decodePin(value));
   }
 
   count(name: string | undefined): Promise<number> {
-    return this.parts.kv.count(this.#rangeOf(name));
+    return this.deps.kv.count(this.#rangeOf(name));
   }
 
   /** Removes a pin, or all pins of the name. Throws `not_found` if there is none. */
   async remove(name: string, blob?: BlobHash): Promise<void> {
     checkName('pin', name);
-    const { kv } = this.parts;
+    const { kv } = this.deps;
     if (blob !== undefined) {
       const item = await kv.get(pinKeys.pin(name, blob));
       if (item === undefined) {
@@ -73,7 +73,7 @@ export class Pins {
   }
 
   async #remove(items: readonly KeyValue[]): Promise<void> {
-    const { kv, retention, store } = this.parts;
+    const { kv, retention, store } = this.deps;
     const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
     await kv.txn({ success: [{ kind: 'delete', range }] });
     for (const { value } of items) retention.letGo(pinNeed(store, decodePin(value)));

@@ -11,7 +11,7 @@ import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
 import { findAliased } from './sha256-store.js';
 import { encodeAlias } from './target.js';
 
-export interface LfsObjectsParts {
+export interface LfsObjectsDeps {
   readonly store: Pick<BlobStore, 'stat'>;
   readonly notes: NoteStore;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
@@ -19,16 +19,16 @@ export interface LfsObjectsParts {
 }
 
 export class LfsObjects {
-  constructor(private readonly parts: LfsObjectsParts) {}
+  constructor(private readonly deps: LfsObjectsDeps) {}
 
   /** Whether the object is recorded for this repository. Its blob may be damaged, or deleted by force. */
   async has(repository: string, oid: BlobHash): Promise<boolean> {
-    return (await this.parts.kv.get(lfsKeys.object(repository, oid))) !== undefined;
+    return (await this.deps.kv.get(lfsKeys.object(repository, oid))) !== undefined;
   }
 
   /** Records the blob that is stored under this SHA-256, durably. `conflict` if that blob is gone. */
   async add(repository: string, oid: BlobHash): Promise<void> {
-    const { store, notes, retention } = this.parts;
+    const { store, notes, retention } = this.deps;
     const gone = () => new CairnError('conflict', `the object ${hashHex(oid)} was deleted meanwhile: push it again`);
     const [blob] = await findAliased(notes, [oid]);
     if (blob === undefined) throw gone();
@@ -42,7 +42,7 @@ export class LfsObjects {
 
   /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */
   async repairAlias(repository: string, oid: BlobHash): Promise<boolean> {
-    const { kv, notes } = this.parts;
+    const { kv, notes } = this.deps;
     if ((await findAliased(notes, [oid]))[0] !== undefined) return false;
     const row = await kv.get(lfsKeys.object(repository, oid));
     if (row !== undefined) await notes.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
@@ -52,7 +52,7 @@ export class LfsObjects {
   /** Returns whether the object was recorded. Its blob stays as a standalone blob, which can be deleted or evicted. */
   async remove(repository: string, oid: BlobHash): Promise<boolean> {
     const range = { start: lfsKeys.object(repository, oid) };
-    const [result] = (await this.parts.kv.txn({ success: [{ kind: 'delete', range }] })).results;
+    const [result] = (await this.deps.kv.txn({ success: [{ kind: 'delete', range }] })).results;
     return result?.kind === 'delete' && result.deleted > 0;
   }
 }

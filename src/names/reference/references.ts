@@ -9,7 +9,7 @@ import type { NoteStore } from '../../base/key-record-store.js';
 import { needOf, type Retention } from '../../store/gc/retaining-store.js';
 import { encodeReference, findReference, type Reference, type ReferenceName, referenceKey } from './reference.js';
 
-export interface ReferencesParts {
+export interface ReferencesDeps {
   readonly notes: NoteStore;
   readonly store: Pick<BlobStore, 'stat' | 'write'>;
   readonly retention: Pick<Retention, 'storing' | 'hold'>;
@@ -21,7 +21,7 @@ export interface ReferencesParts {
 }
 
 export class References {
-  constructor(private readonly parts: ReferencesParts) {}
+  constructor(private readonly deps: ReferencesDeps) {}
 
   /** Stores a value, and makes the key reference it. */
   async put(
@@ -29,7 +29,7 @@ export class References {
     value: BlobSource,
     { details, ...options }: Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>> = {},
   ): Promise<void> {
-    const { store, retention, valuesAreParts } = this.parts;
+    const { store, retention, valuesAreParts } = this.deps;
     const { digest } = await store.write(value, { ...options, part: valuesAreParts?.() || undefined });
     const release = retention.hold(needOf([digest.hash]));
     await this.set(name, digest, details).finally(release);
@@ -37,12 +37,12 @@ export class References {
 
   /** Resolves when the reference is durable. `not_found` when the blob is gone. */
   async set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
-    const { store, retention, isShared } = this.parts;
+    const { store, retention, isShared } = this.deps;
     const look = async () => {
       const [stat] = await store.stat([blob.hash], { held: true });
       if (stat === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(blob.hash)}`);
     };
-    const write = async () => this.#write(name, await findReference(this.parts.notes, name), blob, details);
+    const write = async () => this.#write(name, await findReference(this.deps.notes, name), blob, details);
     if (isShared()) {
       // Whoever deletes the blob has it count as missing, and then looks for references: one of the two is seen.
       await write();
@@ -54,7 +54,7 @@ export class References {
 
   /** Returns whether there was one. Its blob stays at least until GC next reads all parts. */
   async delete(name: ReferenceName): Promise<boolean> {
-    const known = await findReference(this.parts.notes, name);
+    const known = await findReference(this.deps.notes, name);
     if (known?.blob === undefined) return false;
     await this.#write(name, known, undefined, {});
     return true;
@@ -66,7 +66,7 @@ export class References {
     blob: Digest | undefined,
     details: Reference['details'],
   ): Promise<void> {
-    const { notes, clock } = this.parts;
+    const { notes, clock } = this.deps;
     const writtenAt = Math.max(clock.now(), (replaced?.writtenAt ?? 0) + 1);
     const bytes = encodeReference({ namespace, key, blob, details, writtenAt });
     await notes.write([{ key: referenceKey({ namespace, key }), bytes }]);

@@ -31,7 +31,7 @@ import { limits } from '../../base/limits.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias } from './target.js';
 
-export interface Sha256StoreParts {
+export interface Sha256StoreDeps {
   readonly store: NamedBlobs;
   readonly notes: NoteStore;
   /** The store's. */
@@ -41,12 +41,12 @@ export interface Sha256StoreParts {
 const emptyHash = parseHash('e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855');
 
 export class Sha256Store implements NamedBlobs {
-  constructor(private readonly parts: Sha256StoreParts) {}
+  constructor(private readonly deps: Sha256StoreDeps) {}
 
   async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    const blobs = await findAliased(this.parts.notes, hashes);
+    const blobs = await findAliased(this.deps.notes, hashes);
     const known = blobs.filter((blob) => blob !== undefined);
-    const stats = await this.parts.store.stat(
+    const stats = await this.deps.store.stat(
       known.map(({ hash }) => hash),
       options,
     );
@@ -55,8 +55,8 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const [blob] = await findAliased(this.parts.notes, [hash]);
-    const handle = blob && (await this.parts.store.open(blob.hash));
+    const [blob] = await findAliased(this.deps.notes, [hash]);
+    const handle = blob && (await this.deps.store.open(blob.hash));
     return (
       handle && {
         digest: toDigest(hash, handle.digest.size),
@@ -86,7 +86,7 @@ export class Sha256Store implements NamedBlobs {
     expect: ExpectedBlob,
     options: WriteOptions,
   ): Promise<WriteResult> {
-    const { store, notes, durability } = this.parts;
+    const { store, notes, durability } = this.deps;
     const pieces = new Interruptible(source);
     const waiting = new AbortController();
     let overtakenBy: WriteResult | undefined;
@@ -121,7 +121,7 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    const { store, notes } = this.parts;
+    const { store, notes } = this.deps;
     const refused = blobs.map(({ digest, bytes }) => refusalOf(digest, sha256Digest(bytes)));
     const good = blobs.filter((_, index) => refused[index] === undefined);
     const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));

@@ -16,7 +16,7 @@ export interface NamingNote extends FoundNote {
   readonly blob: BlobHash | undefined;
 }
 
-export interface StaleNotesParts {
+export interface StaleNotesDeps {
   readonly notes: Pick<OwnNotes, 'count' | 'list'>;
   /** Drops those of the notes whose blobs are gone. */
   dropStale(notes: readonly NamingNote[]): Promise<void>;
@@ -27,19 +27,19 @@ export interface StaleNotesParts {
 }
 
 export class StaleNotes {
-  readonly #parts: StaleNotesParts;
+  readonly #deps: StaleNotesDeps;
   /** How many blobs had been deleted when the last look was over. Nobody knows that of an earlier process, so a look is due at first. */
   #lookedAt = Number.NEGATIVE_INFINITY;
   #cancel = () => {};
   #looking: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  constructor(parts: StaleNotesParts) {
-    this.#parts = parts;
+  constructor(deps: StaleNotesDeps) {
+    this.#deps = deps;
   }
 
   start(): void {
-    const { clock, notes, deletedCount, onFailed } = this.#parts;
+    const { clock, notes, deletedCount, onFailed } = this.#deps;
     this.#cancel = clock.after(limits.staleNotesPauseMilliseconds, () => {
       const isDue = notes.count > 0 && deletedCount() - this.#lookedAt > deletedPartMin * notes.count;
       if (isDue) this.#looking = this.look().catch(onFailed);
@@ -51,7 +51,7 @@ export class StaleNotes {
 
   /** Looks at all notes now. */
   async look(): Promise<void> {
-    const { notes, dropStale, deletedCount, clock } = this.#parts;
+    const { notes, dropStale, deletedCount, clock } = this.#deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
     let after: BlobHash | undefined;

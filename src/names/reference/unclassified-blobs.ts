@@ -15,7 +15,7 @@ import { decodeTarget, isUnclassifiedAlias } from './target.js';
 
 const evictableKey = textKey('retain/evict-unclassified');
 
-export interface UnclassifiedBlobsParts {
+export interface UnclassifiedBlobsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly leaseSeconds: number;
@@ -24,13 +24,13 @@ export interface UnclassifiedBlobsParts {
 }
 
 export class UnclassifiedBlobs {
-  readonly #parts: UnclassifiedBlobsParts;
+  readonly #deps: UnclassifiedBlobsDeps;
   #found: Promise<HashSet> | undefined;
   #validUntil = 0;
   #bytes = 0;
 
-  constructor(parts: UnclassifiedBlobsParts) {
-    this.#parts = parts;
+  constructor(deps: UnclassifiedBlobsDeps) {
+    this.#deps = deps;
   }
 
   /** The size of those that the last `find` returned. */
@@ -40,7 +40,7 @@ export class UnclassifiedBlobs {
 
   /** The blobs that must not be evicted; none after `allowEviction`. */
   async find(): Promise<Pick<HashSet, 'has'>> {
-    const { kv, clock } = this.#parts;
+    const { kv, clock } = this.#deps;
     if ((await kv.get(evictableKey)) !== undefined) {
       this.#found = undefined;
       this.#bytes = 0;
@@ -58,12 +58,12 @@ export class UnclassifiedBlobs {
 
   /** Durable, and for all nodes of the cluster. */
   async allowEviction(): Promise<void> {
-    await this.#parts.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
+    await this.#deps.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
     this.#bytes = 0;
   }
 
   async #scan(): Promise<HashSet> {
-    const { clock, listNotes, leaseSeconds } = this.#parts;
+    const { clock, listNotes, leaseSeconds } = this.#deps;
     const startedAt = clock.monotonic();
     const found = new HashSet();
     let total = 0;

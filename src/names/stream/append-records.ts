@@ -7,7 +7,7 @@ import { errorCode } from '../../base/errors.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { nextKey } from '../../meta/keys.js';
 import type { Operation } from '../../meta/kv.js';
-import { NewParts, type NewPartsParts } from '../../store/gc/new-blobs.js';
+import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
 import type { Need } from '../../store/gc/root.js';
 import { addedRate } from './bit-rate.js';
 import { type Joined, joinRuns } from './piece-runs.js';
@@ -16,7 +16,7 @@ import { markOf, type RecordMark, type StreamRecord, totalLength } from './strea
 import { encodePiece, encodeTail, type StreamPiece, type StreamTail, streamKeys } from './stream-rows.js';
 import { type KnownTail, tailUnchanged } from './stream-tails.js';
 
-export interface AppendParts extends NewPartsParts {
+export interface AppendDeps extends NewPartsDeps {
   readonly clock: Clock;
   readonly pieces: StreamPieces;
   readonly nodeId: string;
@@ -37,11 +37,11 @@ export interface StoredRecords {
 
 /** The tail as it is then; undefined if another writer has changed it, and nothing was added. */
 export async function appendRecords(
-  parts: AppendParts,
+  deps: AppendDeps,
   { tail, revision }: KnownTail,
   records: readonly StreamRecord[],
 ): Promise<KnownTail | undefined> {
-  const stored = await storeRecords(parts, tail, records);
+  const stored = await storeRecords(deps, tail, records);
   try {
     return await stored.commit(revision);
   } finally {
@@ -51,18 +51,18 @@ export async function appendRecords(
 
 /** Stores what will follow this tail, perhaps before that is written: `written` resolves when it is. */
 export async function storeRecords(
-  parts: AppendParts,
+  deps: AppendDeps,
   tail: StreamTail,
   records: readonly StreamRecord[],
   written?: Promise<unknown>,
 ): Promise<StoredRecords> {
-  const { clock, pieces, nodeId, retention } = parts;
+  const { clock, pieces, nodeId, retention } = deps;
   const added = records.map(markOf);
   const end = tail.end + totalLength(added);
   const bytes = concatBytes(records.map((record) => record.bytes));
   const joined = joinRuns(tail.runs, tail.end, end, added.length);
   if (joined.start < tail.end) await written;
-  const { start, runs, earlier } = await joinedWith(parts, tail, joined);
+  const { start, runs, earlier } = await joinedWith(deps, tail, joined);
   const whole = concatBytes([...earlier.bytes, bytes]);
   const expect = digestBlob(whole);
   const piece = { start, end, marks: [...earlier.marks, ...added], blob: expect.hash, blobStart: start };
@@ -79,7 +79,7 @@ export async function storeRecords(
     const range = { start: streamKeys.piece(tail.id, start + 1), end: nextKey(streamKeys.piece(tail.id, tail.end)) };
     success.push({ kind: 'delete', range });
   }
-  const stored = new NewParts(parts);
+  const stored = new NewParts(deps);
   try {
     await stored.write(whole, { expect });
   } catch (error) {
@@ -111,7 +111,7 @@ interface Earlier {
 
 /** The pieces that are stored once more, with what is added now. */
 async function joinedWith(
-  { pieces, store }: AppendParts,
+  { pieces, store }: AppendDeps,
   { id, end }: StreamTail,
   { start, runs }: Joined,
 ): Promise<Joined & { readonly earlier: Earlier }> {

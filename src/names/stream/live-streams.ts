@@ -7,27 +7,24 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { untilCommitted } from '../../meta/commit-retry.js';
 import type { FollowedRows } from '../../meta/followed-rows.js';
-import { type AppendParts, appendRecords } from './append-records.js';
+import { type AppendDeps, appendRecords } from './append-records.js';
 import { bitRateAt } from './bit-rate.js';
-import { type SettleParts, settleStream } from './settle-stream.js';
+import { type SettleDeps, settleStream } from './settle-stream.js';
 import {
   noStream,
   type OpenStreamOptions,
   type PublishOptions,
   StreamCatalog,
-  type StreamCatalogParts,
+  type StreamCatalogDeps,
 } from './stream-catalog.js';
 import { StreamPieces } from './stream-pieces.js';
-import { type PlacedRecord, StreamReader, type StreamReaderParts } from './stream-reader.js';
+import { type PlacedRecord, StreamReader, type StreamReaderDeps } from './stream-reader.js';
 import { checkRecord, type StreamRecord } from './stream-record.js';
 import type { StreamRow, StreamTail } from './stream-rows.js';
 import { type KnownTail, StreamTails } from './stream-tails.js';
 import { StreamWriter } from './stream-writer.js';
 
-export interface LiveStreamsParts
-  extends StreamCatalogParts,
-    Omit<AppendParts, 'pieces'>,
-    Pick<SettleParts, 'diskSpace'> {
+export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pieces'>, Pick<SettleDeps, 'diskSpace'> {
   /** The rows under `streamKeys.tailsPrefix`. Closed with the streams. */
   readonly rows: FollowedRows;
   /** Whether this node finishes what that one has left undone. */
@@ -53,11 +50,11 @@ export interface StreamPart {
 }
 
 export class LiveStreams {
-  readonly #parts: LiveStreamsParts;
+  readonly #deps: LiveStreamsDeps;
   readonly #catalog: StreamCatalog;
   readonly #tails: StreamTails;
-  readonly #appending: AppendParts;
-  readonly #reading: StreamReaderParts;
+  readonly #appending: AppendDeps;
+  readonly #reading: StreamReaderDeps;
   readonly #leaving = new AbortController();
   /** By the stream's id. */
   readonly #readers = new Map<string, number>();
@@ -67,16 +64,16 @@ export class LiveStreams {
   readonly #stuck = new Map<string, { readonly since: number; readonly error: CairnError }>();
   #cancelSweep = () => {};
 
-  constructor(parts: LiveStreamsParts) {
-    this.#parts = parts;
-    this.#catalog = new StreamCatalog(parts);
-    this.#tails = new StreamTails(parts.rows, this.#leaving.signal);
-    const pieces = new StreamPieces(parts);
-    this.#appending = { ...parts, pieces };
+  constructor(deps: LiveStreamsDeps) {
+    this.#deps = deps;
+    this.#catalog = new StreamCatalog(deps);
+    this.#tails = new StreamTails(deps.rows, this.#leaving.signal);
+    const pieces = new StreamPieces(deps);
+    this.#appending = { ...deps, pieces };
     // Every publisher listens to it.
     setMaxListeners(0, this.#leaving.signal);
     this.#reading = {
-      ...{ pieces, tails: this.#tails, store: parts.store, leaving: this.#leaving.signal },
+      ...{ pieces, tails: this.#tails, store: deps.store, leaving: this.#leaving.signal },
       rowOf: async ({ key, id }) => {
         const row = await this.#catalog.read(key);
         return row?.id === id ? row : undefined;
@@ -92,7 +89,7 @@ export class LiveStreams {
   /** How many streams get their records at this node. */
   get publishedCount(): number {
     let count = 0;
-    for (const { state, nodeId } of this.#tails.all()) if (state === 'live' && nodeId === this.#parts.nodeId) count++;
+    for (const { state, nodeId } of this.#tails.all()) if (state === 'live' && nodeId === this.#deps.nodeId) count++;
     return count;
   }
 
@@ -114,7 +111,7 @@ export class LiveStreams {
       const most = `${limits.pieceRecordsCountMax} records, and ${limits.pieceBytesMax} bytes`;
       throw new CairnError('too_large', `one call appends at most ${most}`);
     }
-    const { tail } = await untilCommitted(this.#parts, async (): Promise<KnownTail | undefined> => {
+    const { tail } = await untilCommitted(this.#deps, async (): Promise<KnownTail | undefined> => {
       const known = await this.#catalog.open(key, options);
       if (at !== undefined && known.tail.end !== at) {
         throw new CairnError('conflict', `the stream ends at ${known.tail.end}, not at ${at}`);
@@ -140,7 +137,7 @@ export class LiveStreams {
       stream,
       size: await this.#endOf(stream, tail),
       nodeId: tail?.nodeId,
-      bitRate: isLive && tail !== undefined ? Math.round(bitRateAt(tail, this.#parts.clock.now())) : 0,
+      bitRate: isLive && tail !== undefined ? Math.round(bitRateAt(tail, this.#deps.clock.now())) : 0,
       readers: this.#readers.get(stream.id) ?? 0,
     };
   }
@@ -230,7 +227,7 @@ export class LiveStreams {
     this.#cancelSweep();
     await Promise.all(this.#settling.values());
     this.#tails.close();
-    await this.#parts.rows.close();
+    await this.#deps.rows.close();
   }
 
   async *#read<T>(
@@ -260,7 +257,7 @@ export class LiveStreams {
   }
 
   #sweep(): void {
-    const { clock, nodeId, standsInFor } = this.#parts;
+    const { clock, nodeId, standsInFor } = this.#deps;
     for (const { id, state, nodeId: last } of this.#tails.all()) {
       if (state === 'live' || (last !== nodeId && !standsInFor(last))) continue;
       const since = this.#stuck.get(id)?.since;
@@ -272,18 +269,18 @@ export class LiveStreams {
   /** Never rejects. */
   #settle(id: string): void {
     if (this.#settling.has(id) || this.#leaving.signal.aborted) return;
-    const parts = {
-      ...{ ...this.#parts, catalog: this.#catalog },
+    const deps = {
+      ...{ ...this.#deps, catalog: this.#catalog },
       bytesOf: (stream: Pick<StreamRow, 'key' | 'id'>, signal: AbortSignal) =>
         this.#read(stream, { start: 0 }, signal, (reader) => reader.bytes()),
     };
     this.#stuck.delete(id);
-    const settling = settleStream(parts, id, this.#leaving.signal)
+    const settling = settleStream(deps, id, this.#leaving.signal)
       .catch((error: unknown) => {
         if (this.#leaving.signal.aborted) return;
         const hasNoRoom = error instanceof CairnError && (error.code === 'no_space' || error.code === 'too_large');
-        if (hasNoRoom) this.#stuck.set(id, { since: this.#parts.clock.now(), error });
-        this.#parts.onFailed(error);
+        if (hasNoRoom) this.#stuck.set(id, { since: this.#deps.clock.now(), error });
+        this.#deps.onFailed(error);
       })
       .finally(() => this.#settling.delete(id));
     this.#settling.set(id, settling);

@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
-import { NewParts, type NewPartsParts } from '../../store/gc/new-blobs.js';
+import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
 import { piecesNeed } from './append-records.js';
 import type { StreamCatalog } from './stream-catalog.js';
 import {
@@ -25,7 +25,7 @@ import { type KnownTail, tailUnchanged } from './stream-tails.js';
 /** A stream that becomes a blob takes at most this part of the free space, since others write, too. */
 const settledRoomPartMax = 0.75;
 
-export interface SettleParts extends NewPartsParts {
+export interface SettleDeps extends NewPartsDeps {
   readonly kv: KvStore;
   readonly catalog: Pick<StreamCatalog, 'readTail'>;
   /** All bytes of a stream that is over. */
@@ -34,15 +34,13 @@ export interface SettleParts extends NewPartsParts {
   diskSpace(): Promise<DiskSpace>;
 }
 
-export async function settleStream(parts: SettleParts, id: string, signal: AbortSignal): Promise<void> {
-  const { kv, catalog } = parts;
+export async function settleStream(deps: SettleDeps, id: string, signal: AbortSignal): Promise<void> {
+  const { kv, catalog } = deps;
   for (;;) {
     const known = await catalog.readTail(id);
     if (known === undefined || known.tail.state === 'live') return;
     const isDone =
-      known.tail.state === 'over'
-        ? await joinPieces(parts, known, signal)
-        : await changePieces(parts, known, undefined);
+      known.tail.state === 'over' ? await joinPieces(deps, known, signal) : await changePieces(deps, known, undefined);
     if (!isDone) continue;
     const success = [{ kind: 'delete', range: { start: streamKeys.tail(id) } } as const];
     if ((await kv.txn({ compares: [tailUnchanged(known)], success })).succeeded) return;
@@ -50,15 +48,15 @@ export async function settleStream(parts: SettleParts, id: string, signal: Abort
 }
 
 /** False if the stream has been removed meanwhile. */
-async function joinPieces(parts: SettleParts, known: KnownTail, signal: AbortSignal): Promise<boolean> {
-  const { kv, catalog, retention, bytesOf } = parts;
+async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSignal): Promise<boolean> {
+  const { kv, catalog, retention, bytesOf } = deps;
   const { tail } = known;
   const item = await kv.get(streamKeys.stream(tail.key));
   const row = item && decodeStream(item.value);
   if (row?.id !== tail.id) return false;
-  if (row.blob !== undefined) return changePieces(parts, known, row.blob);
-  await refuseWithoutRoom(parts, tail);
-  const stored = new NewParts(parts);
+  if (row.blob !== undefined) return changePieces(deps, known, row.blob);
+  await refuseWithoutRoom(deps, tail);
+  const stored = new NewParts(deps);
   try {
     const { hash } = await stored.write(bytesOf(tail, signal), { signal });
     const { succeeded } = await retention.storing(
@@ -69,7 +67,7 @@ async function joinPieces(parts: SettleParts, known: KnownTail, signal: AbortSig
           success: [{ kind: 'put', key: streamKeys.stream(tail.key), value: encodeStream({ ...row, blob: hash }) }],
         }),
     );
-    return succeeded && (await changePieces(parts, known, hash));
+    return succeeded && (await changePieces(deps, known, hash));
   } catch (error) {
     if (errorCode(error) === 'not_found' && (await catalog.readTail(tail.id))?.tail.state !== 'over') return false;
     throw error;
@@ -79,7 +77,7 @@ async function joinPieces(parts: SettleParts, known: KnownTail, signal: AbortSig
 }
 
 /** Finds out before the disk is full. The pieces stay, and can be read. */
-async function refuseWithoutRoom({ diskSpace }: SettleParts, { key, end }: StreamTail): Promise<void> {
+async function refuseWithoutRoom({ diskSpace }: SettleDeps, { key, end }: StreamTail): Promise<void> {
   const name = JSON.stringify(key);
   if (end > limits.blobBytesMax) {
     throw new CairnError('too_large', `the stream ${name} stays in pieces: it has ${end} bytes, more than any blob`);
@@ -92,7 +90,7 @@ async function refuseWithoutRoom({ diskSpace }: SettleParts, { key, end }: Strea
 
 /** Has the pieces be parts of a blob, or removes them. False if the tail has changed meanwhile. */
 async function changePieces(
-  { kv, retention }: SettleParts,
+  { kv, retention }: SettleDeps,
   known: KnownTail,
   whole: BlobHash | undefined,
 ): Promise<boolean> {

@@ -20,7 +20,7 @@ import {
 } from './stream-rows.js';
 import { type KnownTail, tailUnchanged } from './stream-tails.js';
 
-export interface StreamCatalogParts {
+export interface StreamCatalogDeps {
   readonly kv: KvStore;
   readonly retention: Retention;
   readonly clock: Clock;
@@ -45,21 +45,21 @@ export interface PublishOptions extends OpenStreamOptions {
 }
 
 export class StreamCatalog {
-  readonly #parts: StreamCatalogParts;
+  readonly #deps: StreamCatalogDeps;
 
-  constructor(parts: StreamCatalogParts) {
-    this.#parts = parts;
+  constructor(deps: StreamCatalogDeps) {
+    this.#deps = deps;
   }
 
   /** Undefined when there is none under the key. */
   async read(key: string): Promise<StreamRow | undefined> {
-    const item = await this.#parts.kv.get(streamKeys.stream(key));
+    const item = await this.#deps.kv.get(streamKeys.stream(key));
     return item && decodeStream(item.value);
   }
 
   /** Undefined for a stream whose blob has been made, or that is gone. */
   async readTail(id: string): Promise<KnownTail | undefined> {
-    const item = await this.#parts.kv.get(streamKeys.tail(id));
+    const item = await this.#deps.kv.get(streamKeys.tail(id));
     return item && { tail: decodeTail(item.value), revision: item.revision };
   }
 
@@ -91,7 +91,7 @@ export class StreamCatalog {
     claim: (known: KnownTail) => Promise<KnownTail | undefined>,
   ): Promise<KnownTail> {
     checkStreamKey(key);
-    return untilCommitted(this.#parts, async () => {
+    return untilCommitted(this.#deps, async () => {
       const row = await this.read(key);
       if (options.id !== undefined && row?.id !== options.id) throw noStream(key);
       if (row === undefined) return this.#begin(key, options);
@@ -107,7 +107,7 @@ export class StreamCatalog {
 
   /** Undefined if the tail has changed. */
   async #claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
-    const { kv, clock, nodeId } = this.#parts;
+    const { kv, clock, nodeId } = this.#deps;
     const changedAt = Math.max(clock.now(), known.tail.changedAt);
     const tail = { ...known.tail, nodeId, publisher, changedAt, bitRate: addedRate(known.tail, changedAt, 0) };
     const success: Operation[] = [{ kind: 'put', key: streamKeys.tail(tail.id), value: encodeTail(tail) }];
@@ -120,8 +120,8 @@ export class StreamCatalog {
    * else has written to the stream since, or the key has another one.
    */
   stop(key: string, left?: KnownTail): Promise<StreamRow> {
-    const { kv, clock, nodeId, announce } = this.#parts;
-    return untilCommitted(this.#parts, async () => {
+    const { kv, clock, nodeId, announce } = this.#deps;
+    return untilCommitted(this.#deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
       if (item === undefined) throw noStream(key);
       const row = decodeStream(item.value);
@@ -146,8 +146,8 @@ export class StreamCatalog {
 
   /** Its pieces go later. Returns the stream's id. `not_found` when there is none. */
   async remove(key: string): Promise<string> {
-    const { kv, nodeId, retention, announce } = this.#parts;
-    const { id, blob } = await untilCommitted(this.#parts, async () => {
+    const { kv, nodeId, retention, announce } = this.#deps;
+    const { id, blob } = await untilCommitted(this.#deps, async () => {
       const item = await kv.get(streamKeys.stream(key));
       if (item === undefined) throw noStream(key);
       const row = decodeStream(item.value);
@@ -178,17 +178,17 @@ export class StreamCatalog {
   /** In order of their keys. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
-    const { items } = await this.#parts.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
+    const { items } = await this.#deps.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
     return items.map(({ value }) => decodeStream(value));
   }
 
   count(): Promise<number> {
-    return this.#parts.kv.count(prefixRange(streamKeys.streams()));
+    return this.#deps.kv.count(prefixRange(streamKeys.streams()));
   }
 
   async #begin(key: string, { contentType = '', publisher }: PublishOptions): Promise<KnownTail | undefined> {
     checkContentType(contentType);
-    const { kv, clock, random, nodeId, announce } = this.#parts;
+    const { kv, clock, random, nodeId, announce } = this.#deps;
     const row = { key, id: uniqueName(random), contentType, startedAt: clock.now() };
     const tail = { ...emptyTail(row, nodeId), publisher };
     const { succeeded, revision } = await kv.txn({

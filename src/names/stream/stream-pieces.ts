@@ -12,19 +12,19 @@ import { RecentPieces } from './recent-pieces.js';
 import { marksBehind } from './stream-record.js';
 import { decodePiece, type StreamPiece, streamKeys } from './stream-rows.js';
 
-export interface StreamPiecesParts {
+export interface StreamPiecesDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'range'>;
 }
 
 export class StreamPieces {
-  readonly #parts: StreamPiecesParts;
+  readonly #deps: StreamPiecesDeps;
   readonly #recent = new RecentPieces();
   /** What is being read for all, by stream and offset. */
   readonly #loading = new Map<string, Promise<StreamPiece>>();
 
-  constructor(parts: StreamPiecesParts) {
-    this.#parts = parts;
+  constructor(deps: StreamPiecesDeps) {
+    this.#deps = deps;
   }
 
   /** Tells what has just been stored, so that nobody has to read it. */
@@ -50,7 +50,7 @@ export class StreamPieces {
     const { end } = prefixRange(streamKeys.pieces(id));
     const range = { start: streamKeys.piece(id, offset + 1), end };
     for (const stale of mayLag ? [true, false] : [false]) {
-      const [item] = (await this.#parts.kv.range(range, { limit: 1, stale })).items;
+      const [item] = (await this.#deps.kv.range(range, { limit: 1, stale })).items;
       const piece = item && decodePiece(item.key, item.value);
       if (piece !== undefined && piece.start <= offset) return piece;
     }
@@ -60,7 +60,7 @@ export class StreamPieces {
   /** Those that lie between the ends of two pieces. At most as many as are joined. */
   async between(id: string, start: number, end: number): Promise<StreamPiece[]> {
     const range = { start: streamKeys.piece(id, start + 1), end: nextKey(streamKeys.piece(id, end)) };
-    const { items } = await this.#parts.kv.range(range);
+    const { items } = await this.#deps.kv.range(range);
     return items.map(({ key, value }) => decodePiece(key, value));
   }
 
@@ -70,7 +70,7 @@ export class StreamPieces {
   }
 
   async #load(id: string, offset: number): Promise<StreamPiece> {
-    const source = new PieceSource(this, this.#parts.store, id);
+    const source = new PieceSource(this, this.#deps.store, id);
     try {
       const stored = await this.stored(id, offset, true);
       const bytes = await source.read(stored, offset, stored.end);

@@ -15,7 +15,7 @@ export interface PlacedRecord extends StreamRecord {
   readonly offset: number;
 }
 
-export interface StreamReaderParts {
+export interface StreamReaderDeps {
   readonly pieces: StreamPieces;
   readonly tails: StreamTails;
   readonly store: Pick<BlobStore, 'open'>;
@@ -33,17 +33,17 @@ export interface StreamPlace extends Pick<StreamRow, 'key' | 'id'> {
 }
 
 export class StreamReader {
-  readonly #parts: StreamReaderParts;
+  readonly #deps: StreamReaderDeps;
   readonly #place: StreamPlace;
   readonly #source: PieceSource;
   #at: number;
   #piece: StreamPiece | undefined;
 
-  constructor(parts: StreamReaderParts, place: StreamPlace) {
-    this.#parts = parts;
+  constructor(deps: StreamReaderDeps, place: StreamPlace) {
+    this.#deps = deps;
     this.#place = place;
     this.#at = place.start;
-    this.#source = new PieceSource(parts.pieces, parts.store, place.id);
+    this.#source = new PieceSource(deps.pieces, deps.store, place.id);
   }
 
   /** The next bytes, as soon as there are any; undefined at the end. `not_found` when the stream has been removed. */
@@ -92,7 +92,7 @@ export class StreamReader {
     try {
       return await reading;
     } catch (error) {
-      if (errorCode(error) === 'corrupt' && (await this.#parts.rowOf(this.#place)) === undefined) throw removed();
+      if (errorCode(error) === 'corrupt' && (await this.#deps.rowOf(this.#place)) === undefined) throw removed();
       throw error;
     }
   }
@@ -102,14 +102,14 @@ export class StreamReader {
     this.#refuseWhenOver();
     if (this.#piece !== undefined && this.#at < this.#piece.end && this.#at !== this.#place.end) return this.#piece;
     const end = await this.#extent();
-    const found = end === undefined ? undefined : this.#parts.pieces.find(this.#place.id, this.#at, end);
+    const found = end === undefined ? undefined : this.#deps.pieces.find(this.#place.id, this.#at, end);
     this.#piece = found && (await this.#whileItIsThere(found));
     return this.#piece;
   }
 
   /** How far the stream is, once that is beyond this reader; undefined at its end. */
   async #extent(): Promise<number | undefined> {
-    const { tails, rowOf } = this.#parts;
+    const { tails, rowOf } = this.#deps;
     const { id } = this.#place;
     if (this.#at === this.#place.end) return undefined;
     for (;;) {
@@ -127,7 +127,7 @@ export class StreamReader {
 
   #refuseWhenOver(): void {
     refuseWhenCanceled(this.#place.signal);
-    this.#parts.leaving.throwIfAborted();
+    this.#deps.leaving.throwIfAborted();
   }
 }
 

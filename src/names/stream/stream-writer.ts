@@ -2,19 +2,19 @@
 // the one before. It ends when somebody else writes to the stream or stops it, and adds nothing after that.
 
 import { limits } from '../../base/limits.js';
-import { type AppendParts, type StoredRecords, storeRecords } from './append-records.js';
+import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
 import { takenOver } from './stream-catalog.js';
 import { checkRecord, type StreamRecord } from './stream-record.js';
 import type { StreamTail } from './stream-rows.js';
 import type { KnownTail } from './stream-tails.js';
 
-export interface StreamWriterParts extends AppendParts {
+export interface StreamWriterDeps extends AppendDeps {
   /** Aborts with a `CairnError` when this server stops: the publisher goes on at another. */
   readonly leaving: AbortSignal;
 }
 
 export class StreamWriter {
-  readonly #parts: StreamWriterParts;
+  readonly #deps: StreamWriterDeps;
   #known: KnownTail;
   #waiting: StreamRecord[] = [];
   #waitingBytes = 0;
@@ -24,8 +24,8 @@ export class StreamWriter {
   #isOver = false;
   #wake: (() => void)[] = [];
 
-  constructor(parts: StreamWriterParts, known: KnownTail) {
-    this.#parts = parts;
+  constructor(deps: StreamWriterDeps, known: KnownTail) {
+    this.#deps = deps;
     this.#known = known;
   }
 
@@ -73,7 +73,7 @@ export class StreamWriter {
 
   /** Stores what has been added, piece by piece, and yields the end of the stream after each. `conflict` when another has taken over. */
   async *ends(): AsyncGenerator<number, void> {
-    const { leaving } = this.#parts;
+    const { leaving } = this.#deps;
     const leave = () => this.#end(leaving.reason);
     leaving.addEventListener('abort', leave);
     if (leaving.aborted) leave();
@@ -109,7 +109,7 @@ export class StreamWriter {
     const store = async () => {
       await this.#until(() => this.#waiting.length > 0 || this.#isComplete || this.#isOver);
       const records = this.#isOver ? [] : this.#take();
-      return records.length === 0 ? undefined : storeRecords(this.#parts, tail, records, written);
+      return records.length === 0 ? undefined : storeRecords(this.#deps, tail, records, written);
     };
     const storing = store();
     // It is told when the records are waited for.

@@ -25,7 +25,7 @@ import {
 import { checkHost, checkTreeName, parseTreeReference } from './tree-reference.js';
 import { treesNeed } from './tree-roots.js';
 
-export interface TreeNamesParts {
+export interface TreeNamesDeps {
   /** Has the trees. */
   readonly store: Pick<BlobStore, 'open'>;
   readonly retention: Retention;
@@ -67,7 +67,7 @@ interface Removal {
 }
 
 export class TreeNames {
-  constructor(private readonly parts: TreeNamesParts) {}
+  constructor(private readonly deps: TreeNamesDeps) {}
 
   /**
    * Stores the tree as the next version of the name, durably. If the newest version is this tree already, there is no new
@@ -76,13 +76,13 @@ export class TreeNames {
   async set(added: NewNamedTree, look: () => Promise<void>): Promise<NamedTree> {
     checkTreeName(added.name);
     checkHost(added.host);
-    return this.parts.retention.storing(look, (writer) => this.#set(added, writer));
+    return this.deps.retention.storing(look, (writer) => this.#set(added, writer));
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
-    const { kv, clock } = this.parts;
+    const { kv, clock } = this.deps;
     const { name, tree } = added;
-    return untilCommitted(this.parts, async () => {
+    return untilCommitted(this.deps, async () => {
       const found = await kv.get(treeNameKeys.name(name));
       const row = found && decodeTreeName(found.value);
       const newest = row?.latest.version ?? 0;
@@ -107,7 +107,7 @@ export class TreeNames {
     const { name, version, before } = parseTreeReference(text);
     const { row } = await this.#read(name);
     if (version !== undefined) {
-      const item = await this.parts.kv.get(treeNameKeys.version(name, version));
+      const item = await this.deps.kv.get(treeNameKeys.version(name, version));
       if (item === undefined) throw noVersion(name, `version ${version}`);
       return decodeVersion(item.value);
     }
@@ -124,12 +124,12 @@ export class TreeNames {
   /** The newest version of each name, in order of the names' bytes. */
   async list({ after, limit }: ListNamesOptions): Promise<NamedTree[]> {
     const from = after === undefined ? undefined : treeNameKeys.name(after);
-    const { items } = await this.parts.kv.range(prefixRange(treeNameKeys.names()), { after: from, limit });
+    const { items } = await this.deps.kv.range(prefixRange(treeNameKeys.names()), { after: from, limit });
     return items.map(({ value }) => decodeTreeName(value).latest);
   }
 
   count(): Promise<number> {
-    return this.parts.kv.count(prefixRange(treeNameKeys.names()));
+    return this.deps.kv.count(prefixRange(treeNameKeys.names()));
   }
 
   /** The newest first. `not_found` without that name. */
@@ -137,12 +137,12 @@ export class TreeNames {
     checkTreeName(name);
     await this.#read(name);
     const after = before === undefined ? undefined : treeNameKeys.version(name, before);
-    const { items } = await this.parts.kv.range(prefixRange(treeNameKeys.versions(name)), { after, limit });
+    const { items } = await this.deps.kv.range(prefixRange(treeNameKeys.versions(name)), { after, limit });
     return items.map(({ value }) => decodeVersion(value));
   }
 
   countVersions(name: string): Promise<number> {
-    return this.parts.kv.count(prefixRange(treeNameKeys.versions(name)));
+    return this.deps.kv.count(prefixRange(treeNameKeys.versions(name)));
   }
 
   /** Removes a name with all its versions, or a single version given by its number. `not_found` when there is none. */
@@ -151,7 +151,7 @@ export class TreeNames {
     if (before !== undefined) {
       throw new CairnError('invalid_argument', `say which version to remove by its number, as in "${name}@3"`);
     }
-    await untilCommitted(this.parts, async () => {
+    await untilCommitted(this.deps, async () => {
       const { item, row } = await this.#read(name);
       const { success, trees } = version === undefined ? await this.#allOf(row) : await this.#oneOf(row, version);
       return (await this.#commit(name, item, success, trees)) || undefined;
@@ -165,7 +165,7 @@ export class TreeNames {
   async prune(name: string, rule: KeepRule, { before, next, isQuestion }: PruneOptions = {}): Promise<NamedTree[]> {
     checkTreeName(name);
     checkKeepRule(rule);
-    return untilCommitted(this.parts, async () => {
+    return untilCommitted(this.deps, async () => {
       const { item } = await this.#read(name);
       const pruned = await unkept(this.#versions(name), rule, before, next);
       if (isQuestion || pruned.length === 0) return pruned;
@@ -180,7 +180,7 @@ export class TreeNames {
   }
 
   async #allOf({ latest: { name }, last }: TreeNameRow): Promise<Removal> {
-    const { kv } = this.parts;
+    const { kv } = this.deps;
     // If there are more versions than one transaction may delete, the
     // oldest go first: an interruption then leaves a shorter list.
     let from = 1;
@@ -204,7 +204,7 @@ export class TreeNames {
     const { name } = latest;
     const [newest, second] = await this.versions(name, { limit: 2 });
     const key = treeNameKeys.version(name, version);
-    const item = await this.parts.kv.get(key);
+    const item = await this.deps.kv.get(key);
     if (item === undefined) throw noVersion(name, `version ${version}`);
     const left = newest?.version === version ? second : newest;
     const nameKey = treeNameKeys.name(name);
@@ -227,13 +227,13 @@ export class TreeNames {
     trees: readonly BlobHash[],
   ): Promise<boolean> {
     const compares = [unchanged(treeNameKeys.name(name), read)];
-    const { succeeded } = await this.parts.kv.txn({ compares, success });
+    const { succeeded } = await this.deps.kv.txn({ compares, success });
     if (succeeded) this.#letGo(trees);
     return succeeded;
   }
 
   #letGo(trees: readonly BlobHash[]): void {
-    const { store, retention } = this.parts;
+    const { store, retention } = this.deps;
     if (trees.length > 0) retention.letGo(treesNeed(store, trees));
   }
 
@@ -245,7 +245,7 @@ export class TreeNames {
   }
 
   async #read(name: string): Promise<{ readonly item: KeyValue; readonly row: TreeNameRow }> {
-    const item = await this.parts.kv.get(treeNameKeys.name(name));
+    const item = await this.deps.kv.get(treeNameKeys.name(name));
     if (item === undefined) throw new CairnError('not_found', `there is no tree named ${JSON.stringify(name)}`);
     return { item, row: decodeTreeName(item.value) };
   }
@@ -257,7 +257,7 @@ export class TreeNames {
   async *#versionsIn(range: KeyRange): AsyncGenerator<NamedTree> {
     let after: Uint8Array | undefined;
     for (let more = true; more; ) {
-      const page = await this.parts.kv.range(range, { after });
+      const page = await this.deps.kv.range(range, { after });
       for (const { value } of page.items) yield decodeVersion(value);
       after = page.items.at(-1)?.key;
       more = page.more;

@@ -1,7 +1,7 @@
 // Puts together what this node knows of the others, and its own part in the cluster.
 
-import { NodeToken, type NodeTokenParts } from '../../api/auth/node-tokens.js';
-import type { ClusterParts } from '../../api/rpc/services/cluster-service.js';
+import { NodeToken, type NodeTokenDeps } from '../../api/auth/node-tokens.js';
+import type { ClusterDeps } from '../../api/rpc/services/cluster-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
@@ -12,9 +12,9 @@ import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask }
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { ClusterMember } from '../../cluster/cluster-member.js';
 import type { StewardCalls } from '../../cluster/coordinator-calls.js';
-import { MemberCluster, type MemberClusterParts } from '../../cluster/member-cluster.js';
+import { MemberCluster, type MemberClusterDeps } from '../../cluster/member-cluster.js';
 import { NothingToMove, type Rebalancing } from '../../cluster/rebalancing.js';
-import { Recovery, type RecoveryParts } from '../../cluster/recovery.js';
+import { Recovery, type RecoveryDeps } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import { type TaskReport, Tasks } from '../../cluster/tasks.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
@@ -33,7 +33,7 @@ import { generationFile } from '../open/generation-file.js';
 
 type Logger = ReturnType<typeof createLogger>;
 
-export interface OpenNodesParts extends Omit<NodeTokenParts, 'nodeId'> {
+export interface OpenNodesDeps extends Omit<NodeTokenDeps, 'nodeId'> {
   readonly config: Pick<ServerConfig, 'data' | 'nodeId' | 'meta' | 'durability' | 'raft' | 'bucket'>;
   readonly logger: Logger;
   readonly kv: KvStore;
@@ -49,8 +49,8 @@ export interface OwnNode extends OpenedNodes {
 }
 
 /** Knows the other nodes, and how to reach them. */
-export async function openNodes(parts: OpenNodesParts): Promise<OwnNode> {
-  const { config, logger, kv, clock, random, tracer } = parts;
+export async function openNodes(deps: OpenNodesDeps): Promise<OwnNode> {
+  const { config, logger, kv, clock, random, tracer } = deps;
   // The first settings are made with it.
   const clusterId = await ensureClusterId(kv, random);
   const storeId = await readStoreId({ fs: nodeFileSystem, directory: config.data });
@@ -70,7 +70,7 @@ export async function openNodes(parts: OpenNodesParts): Promise<OwnNode> {
       onFailed: (err) => logger.warn({ err }, 'the generation of the store could not be recorded: retrying'),
     });
   }
-  const token = new NodeToken({ ...parts, nodeId: config.nodeId });
+  const token = new NodeToken({ ...deps, nodeId: config.nodeId });
   const { durability, raft } = config;
   const nodes = await followNodes({
     ...{ logger, kv, clock, random, durability, tracer, tls: raft.tls },
@@ -79,13 +79,13 @@ export async function openNodes(parts: OpenNodesParts): Promise<OwnNode> {
   return { ...nodes, token, generation };
 }
 
-export interface ClusterComposeParts
-  extends Pick<MemberClusterParts, 'stats' | 'refuseWrites' | 'chunkCount' | 'keepers'> {
+export interface ClusterComposeDeps
+  extends Pick<MemberClusterDeps, 'stats' | 'refuseWrites' | 'chunkCount' | 'keepers'> {
   /** Undefined where there is nothing to move. */
   readonly rebalancing: Rebalancing | undefined;
-  readonly mend: RecoveryParts['mend'];
+  readonly mend: RecoveryDeps['mend'];
   /** Undefined where the blobs have no replicas on other nodes. */
-  readonly locate: ClusterParts['locate'] | undefined;
+  readonly locate: ClusterDeps['locate'] | undefined;
   readonly config: Pick<ServerConfig, 'nodeId' | 'role' | 'zone' | 'meta'>;
   readonly opened: OpenedNodes;
   readonly health: ClusterHealthSource;
@@ -100,7 +100,7 @@ export interface ClusterComposeParts
 export interface ClusterComposition {
   readonly cluster: MemberCluster;
   readonly tasks: Tasks;
-  readonly service: ClusterParts;
+  readonly service: ClusterDeps;
   readonly member: ClusterMember;
   /** To be called when this node can be reached at the address. */
   join(url: string, capabilities: readonly string[]): Promise<void>;
@@ -112,8 +112,8 @@ const rolesOf: Readonly<Record<ServerConfig['role'], readonly NodeRole[]>> = {
   both: nodeRoles,
 };
 
-export async function composeCluster(parts: ClusterComposeParts): Promise<ClusterComposition> {
-  const { config, opened, logger, kv, clock, random, stats } = parts;
+export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterComposition> {
+  const { config, opened, logger, kv, clock, random, stats } = deps;
   const { nodeId } = config;
   const { rows, nodes, peers } = opened;
   const member = new ClusterMember({
@@ -124,33 +124,33 @@ export async function composeCluster(parts: ClusterComposeParts): Promise<Cluste
       else logger.warn({ err }, 'this node cannot take part in its cluster at present');
     },
   });
-  parts.monitor.add(membershipCheck(member, rows, clock));
+  deps.monitor.add(membershipCheck(member, rows, clock));
   const tasks = new Tasks({
     ...{ nodeId, kv, rows, clock },
     onFailed: (err) => logger.warn({ err }, 'the progress of a task was not written'),
   });
   await tasks.forgetUnfinished();
   const recovery = new Recovery({
-    ...parts,
+    ...deps,
     onStart: (task) => tasks.begin(recoveryReport(task)),
     onProgress: (task) => tasks.report(recoveryReport(task)),
   });
   const cluster = new MemberCluster({
-    ...{ ...parts, nodes, member, nodeId },
+    ...{ ...deps, nodes, member, nodeId },
     clusterId: await ensureClusterId(kv, random),
     recovery,
     tasks,
-    rebalancing: parts.rebalancing ?? new NothingToMove(clock),
+    rebalancing: deps.rebalancing ?? new NothingToMove(clock),
   });
   return {
     cluster,
     tasks,
     service: {
-      ...{ cluster, nodes, member, nodeId, health: parts.health },
+      ...{ cluster, nodes, member, nodeId, health: deps.health },
       replicas: () => (rows.get(placementKey) === undefined ? 0 : (settingsIn(rows)?.replicas ?? 0)),
       async locate(hashes) {
-        if (parts.locate !== undefined && rows.get(placementKey) !== undefined) return parts.locate(hashes);
-        const stats = await parts.store.stat(hashes);
+        if (deps.locate !== undefined && rows.get(placementKey) !== undefined) return deps.locate(hashes);
+        const stats = await deps.store.stat(hashes);
         return stats.map((stat) => [{ nodeId, role: 'current', isPresent: stat !== undefined }]);
       },
       groupsBehind: () => countBehind(rows),

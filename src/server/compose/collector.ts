@@ -9,7 +9,7 @@ import type { Random } from '../../base/random.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
-import { Collector, type CollectorParts } from '../../store/gc/collector.js';
+import { Collector, type CollectorDeps } from '../../store/gc/collector.js';
 import { type KnownMetadataPlace, MetadataWitness } from '../../store/gc/known-metadata.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { ServerConfig } from '../config/config.js';
@@ -30,31 +30,31 @@ export interface CollectorComposition {
   readonly knownMetadata: KnownMetadataPlace | undefined;
   /** Whether it falls to this server to look at all parts now and then. */
   looksAtAll(): boolean;
-  readonly isSuspended: CollectorParts['isSuspended'];
+  readonly isSuspended: CollectorDeps['isSuspended'];
 }
 
 /** For a store that was handed in, and ends with the process. */
 const nowhere: KnownMetadataPlace = { read: async () => undefined, write: async () => {} };
 
 /** Decides whether blobs may be deleted on the word of the metadata. */
-export type MetadataGuard = CollectorParts['witness'] & Pick<MetadataWitness, 'verify' | 'refusal'>;
+export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataWitness, 'verify' | 'refusal'>;
 
 const notCollected = 'parts that nothing needs were not collected';
 
 export async function composeMetadataGuard(
-  parts: Pick<CollectorComposition, 'config' | 'logger' | 'clock' | 'random' | 'kv' | 'knownMetadata'> & {
+  deps: Pick<CollectorComposition, 'config' | 'logger' | 'clock' | 'random' | 'kv' | 'knownMetadata'> & {
     /** Fails while it is known that the metadata does not name all that is needed. */
     refuseForgetful(): void;
   },
 ): Promise<MetadataGuard> {
-  const { config, logger, kv } = parts;
-  const place = parts.knownMetadata ?? (config.store === undefined ? knownMetadataFile(config.data) : nowhere);
-  const witness = new MetadataWitness({ kv, id: await ensureClusterId(kv, parts.random), place });
-  const tables = new CheckedTables({ clock: parts.clock, directories: () => metadataDirectories(config) });
+  const { config, logger, kv } = deps;
+  const place = deps.knownMetadata ?? (config.store === undefined ? knownMetadataFile(config.data) : nowhere);
+  const witness = new MetadataWitness({ kv, id: await ensureClusterId(kv, deps.random), place });
+  const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
   const refuseIncomplete = async (rest: () => Promise<void>) => {
     // A row that the disk has made unreadable needs nothing any more, and so its blobs would go.
     await tables.refuseDamaged(rest);
-    parts.refuseForgetful();
+    deps.refuseForgetful();
   };
   // Remembered before there are parts that could be missed.
   await witness.check().catch((err: unknown) => logger.warn({ err }, notCollected));
@@ -68,10 +68,10 @@ export async function composeMetadataGuard(
   };
 }
 
-export function composeCollector(parts: CollectorComposition, witness: MetadataGuard): Collector {
-  const { logger } = parts;
+export function composeCollector(deps: CollectorComposition, witness: MetadataGuard): Collector {
+  const { logger } = deps;
   const collector = new Collector({
-    ...{ ...parts, witness },
+    ...{ ...deps, witness },
     onCollected: (collected) => logger.info(collected, 'collected parts that nothing needed'),
     onFailed: (err) => logger.warn({ err }, notCollected),
   });

@@ -1,6 +1,6 @@
 // Puts together what build tools are answered with: blobs under their SHA-256, and references.
 
-import type { GatewayParts, GatewayReading } from '../../api/gateway/gateway-deps.js';
+import type { GatewayDeps, GatewayReading } from '../../api/gateway/gateway-deps.js';
 import { gatewayRoutes } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
 import type { Clock } from '../../base/clock.js';
@@ -9,8 +9,8 @@ import type { ListedNotes, NoteStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
 import type { KvStore } from '../../meta/kv.js';
 import { LfsObjects } from '../../names/reference/lfs-objects.js';
-import { References, type ReferencesParts } from '../../names/reference/references.js';
-import { Sha256Store, type Sha256StoreParts } from '../../names/reference/sha256-store.js';
+import { References, type ReferencesDeps } from '../../names/reference/references.js';
+import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
 import { dropStaleAlone, StaleNotes } from '../../names/reference/stale-key-records.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import type { ServerConfig } from '../config/config.js';
@@ -20,7 +20,7 @@ import type { Copies } from './replication.js';
 /** The capability of a node whose GC keeps the parts that keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
-export interface GatewaysParts extends Pick<ReferencesParts, 'isShared' | 'retention'> {
+export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retention'> {
   readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls' | 'cache'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -32,14 +32,14 @@ export interface GatewaysParts extends Pick<ReferencesParts, 'isShared' | 'reten
   /** Undefined where other servers keep nothing for this one. */
   readonly copies: Pick<Copies, 'clusterNotes' | 'isReplicated'> | undefined;
   /** As clients use it. */
-  readonly store: GatewayParts['blobs'];
-  readonly countLookup: GatewayParts['countLookup'];
+  readonly store: GatewayDeps['blobs'];
+  readonly countLookup: GatewayDeps['countLookup'];
 }
 
 export interface Gateways {
   readonly routes: readonly Route[];
   /** Undefined where that gateway is off. */
-  readonly remoteExecution: GatewayParts | undefined;
+  readonly remoteExecution: GatewayDeps | undefined;
   close(): Promise<void>;
 }
 
@@ -60,12 +60,12 @@ export function gatewayReading({
   notes,
   durability,
   countLookup,
-}: Sha256StoreParts & Pick<GatewayReading, 'countLookup'>): GatewayReading {
+}: Sha256StoreDeps & Pick<GatewayReading, 'countLookup'>): GatewayReading {
   return { blobs: store, sha256: new Sha256Store({ store, notes, durability }), notes, countLookup };
 }
 
-export function composeGateways(parts: GatewaysParts): Gateways {
-  const { config, random, own, copies, isShared, store, retention, clock, countLookup } = parts;
+export function composeGateways(deps: GatewaysDeps): Gateways {
+  const { config, random, own, copies, isShared, store, retention, clock, countLookup } = deps;
   const now = () => (copies?.isReplicated ? copies.clusterNotes.replicated : own.notes);
   const notes: NoteStore = {
     read: (keys) => now().read(keys),
@@ -75,24 +75,24 @@ export function composeGateways(parts: GatewaysParts): Gateways {
   };
   // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
   const valuesAreParts = () =>
-    config.cache === undefined && parts.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
-  const gatewayParts: GatewayParts = {
+    config.cache === undefined && deps.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
+  const gatewayDeps: GatewayDeps = {
     ...gatewayReading({ store, notes, durability: config.durability, countLookup }),
     references: new References({ notes, store, retention, isShared, clock, valuesAreParts }),
-    lfsObjects: new LfsObjects({ notes, store, retention, kv: parts.kv }),
+    lfsObjects: new LfsObjects({ notes, store, retention, kv: deps.kv }),
     random,
     isEncrypted: config.tls !== undefined,
   };
-  const stale = own instanceof LocalStore ? staleNotes(own, parts) : undefined;
+  const stale = own instanceof LocalStore ? staleNotes(own, deps) : undefined;
   stale?.start();
   return {
-    routes: gatewayRoutes(config.gateways, gatewayParts),
-    remoteExecution: config.gateways.includes('bazel') ? gatewayParts : undefined,
+    routes: gatewayRoutes(config.gateways, gatewayDeps),
+    remoteExecution: config.gateways.includes('bazel') ? gatewayDeps : undefined,
     close: async () => stale?.close(),
   };
 }
 
-function staleNotes(own: LocalStore, { copies, clock, logger }: Pick<GatewaysParts, 'copies' | 'clock' | 'logger'>) {
+function staleNotes(own: LocalStore, { copies, clock, logger }: Pick<GatewaysDeps, 'copies' | 'clock' | 'logger'>) {
   return new StaleNotes({
     ...{ notes: own.notes, clock, deletedCount: () => own.deletedCount },
     dropStale: (found) =>

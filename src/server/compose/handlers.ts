@@ -12,10 +12,10 @@ import type { ServingState } from '../../api/common/serving-state.js';
 import { type HttpFace, httpFace } from '../../api/http/http-handler.js';
 import { createCors } from '../../api/listener/cors.js';
 import { createFront } from '../../api/listener/dispatcher.js';
-import type { PortParts } from '../../api/listener/protocol-listener.js';
+import type { PortDeps } from '../../api/listener/protocol-listener.js';
 import { lmofFace } from '../../api/lmof/lmof-handler.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
-import type { RpcParts } from '../../api/rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
 import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { Lane } from '../../api/rpc/fast-path/fast-path.js';
@@ -49,7 +49,7 @@ import type { RetentionComposition } from './retention.js';
 import type { ScrubComposition } from './scrubber.js';
 import type { SharedNumbers, Sharing } from './share-with-worker.js';
 
-export interface FacesParts {
+export interface FacesDeps {
   readonly config: ServerConfig;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -80,13 +80,13 @@ export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
   /** Ends calls that are still under way when a drain is over. */
   readonly shutdown: AbortController;
   /** Answers whatever comes in on one address. */
-  listenersFor(address: ListenAddress): RequestListeners & Pick<PortParts, 'lmof' | 'budget' | 'http2'>;
+  listenersFor(address: ListenAddress): RequestListeners & Pick<PortDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
-export function composeFaces(parts: FacesParts): Faces {
-  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, own, accounts, copies } = parts;
-  const { closers } = parts;
-  const { store, cluster, files, treeNames, apiRoutes } = parts.files;
+export function composeFaces(deps: FacesDeps): Faces {
+  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, own, accounts, copies } = deps;
+  const { closers } = deps;
+  const { store, cluster, files, treeNames, apiRoutes } = deps.files;
   const { gate } = accounts;
 
   const shutdown = new AbortController();
@@ -112,21 +112,21 @@ export function composeFaces(parts: FacesParts): Faces {
 
   const http = httpFace({
     ...{ ...blobs, ...calls, treeNames, gate, clock, budget, random, logger, metrics, serving },
-    apiRoutes: [...apiRoutes, ...(parts.gateways?.routes ?? [])],
+    apiRoutes: [...apiRoutes, ...(deps.gateways?.routes ?? [])],
   });
   const lmof = lmofFace({
     ...{ ...calls, files, cluster: cluster.cluster, gate, clock, logger },
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
-  const rpcParts: RpcParts = { ...rpcPartsOf(parts), ...blobs, ...calls, shutdown: shutdown.signal };
-  const lane = config.lane ? new Lane(rpcParts) : undefined;
-  const rpc = (fallback: RequestListener) => rpcHandler(rpcParts, fallback, lane);
+  const rpcDeps: RpcDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
+  const lane = config.lane ? new Lane(rpcDeps) : undefined;
+  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, fallback, lane);
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
-  const beginHold = async () => parts.retention.holds.begin();
+  const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
-    ...{ config, clients: rpcParts, store: copies?.own ?? own, outboards: ownOutboards, http },
+    ...{ config, clients: rpcDeps, store: copies?.own ?? own, outboards: ownOutboards, http },
     admit: nodeAdmission(new NodeGate({ verify: verifyNode, keyTurn, clock })),
     agent: own instanceof LocalStore ? agentParts({ config, store: own, clock, copies, beginHold }) : undefined,
   });
@@ -136,7 +136,7 @@ export function composeFaces(parts: FacesParts): Faces {
   return {
     http,
     shutdown,
-    admit: rpcParts.admit,
+    admit: rpcDeps.admit,
     verifyNode,
     listenersFor: ({ face, host }) => ({
       ...createFront({
@@ -151,10 +151,10 @@ export function composeFaces(parts: FacesParts): Faces {
 }
 
 /** What only RPCs need. */
-function rpcPartsOf(parts: FacesParts) {
-  const { config, logger, clock, random, serving, tokens, budget, own, copies, accounts, metadata } = parts;
-  const { cluster, files, treeNames, numberedFiles, streams } = parts.files;
-  const { retaining, calls } = parts.retention;
+function rpcPartsOf(deps: FacesDeps) {
+  const { config, logger, clock, random, serving, tokens, budget, own, copies, accounts, metadata } = deps;
+  const { cluster, files, treeNames, numberedFiles, streams } = deps.files;
+  const { retaining, calls } = deps.retention;
   const { kv, members } = metadata;
   const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
@@ -166,11 +166,11 @@ function rpcPartsOf(parts: FacesParts) {
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: calls,
-    scrub: parts.scrub,
-    readersElsewhere: readersElsewhere({ opened: parts.nodes, nodeId, clock, random }),
+    scrub: deps.scrub,
+    readersElsewhere: readersElsewhere({ opened: deps.nodes, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
-    remoteExecution: parts.gateways?.remoteExecution,
+    remoteExecution: deps.gateways?.remoteExecution,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
     completeTrees:
       own instanceof LocalStore && copies === undefined ? new CompleteTrees(() => own.deletedCount) : undefined,

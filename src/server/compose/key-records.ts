@@ -15,7 +15,7 @@ import { type ClusterMap, refuseWhenCutOff } from '../../store/replicated/placem
 import type { BehindRows } from '../../store/replicated/placement/stale-marks.js';
 import { NodeStores } from '../../store/replicated/quorum/node-stores.js';
 
-export interface ClusterNotesParts {
+export interface ClusterNotesDeps {
   /** This node's. */
   readonly notes: OwnNotes;
   readonly map: ClusterMap;
@@ -36,7 +36,7 @@ export interface ClusterNotes {
   dropStale(notes: readonly NamingNote[]): Promise<void>;
 }
 
-export function composeNotes({ notes, map, behind, blobs, clock, nodeOf }: ClusterNotesParts): ClusterNotes {
+export function composeNotes({ notes, map, behind, blobs, clock, nodeOf }: ClusterNotesDeps): ClusterNotes {
   const referenced = new ReferencedBlobs(notes);
   const own = new OwnNodeNotes({ ...{ notes, map, clock, isLater }, findReferences: (some) => referenced.find(some) });
   const nodes = new NodeStores<NodeNotes>({ of: (nodeId) => (nodeId === map.self ? own : nodeOf(nodeId)), clock });

@@ -35,7 +35,7 @@ import { composeRetention, hasNotes, type RetentionComposition } from './retenti
 import { composeScrubber } from './scrubber.js';
 import { newSharedNumbers, type Sharing } from './share-with-worker.js';
 
-export interface ComposeParts {
+export interface ComposeDeps {
   readonly config: ServerConfig;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -65,23 +65,23 @@ export interface Composition extends Pick<Faces, 'http' | 'shutdown' | 'listener
   close(): Promise<void>;
 }
 
-export async function compose(parts: ComposeParts): Promise<Composition> {
+export async function compose(deps: ComposeDeps): Promise<Composition> {
   const closers = new Closers();
   try {
-    return await composeWith(parts, closers);
+    return await composeWith(deps, closers);
   } catch (error) {
     await closers.close().catch(() => {});
     throw error;
   }
 }
 
-async function composeWith(parts: ComposeParts, closers: Closers): Promise<Composition> {
-  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = parts;
+async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
+  const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
   const common = { config, logger, clock, random, tracer };
   const serving = new ServingState();
   const onWaiting = (peers: readonly string[]) => {
     serving.awaited = peers;
-    parts.onWaiting(peers);
+    deps.onWaiting(peers);
   };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
@@ -149,7 +149,7 @@ async function composeWith(parts: ComposeParts, closers: Closers): Promise<Compo
       isReadOnly: () => serving.reason !== undefined,
       freeBytes: config.store === undefined ? async () => (await diskSpaceOf(config.data)).freeBytes : undefined,
       ignoredTokens: () => tokens.ignoredCount,
-      workerDeaths: parts.workerDeaths,
+      workerDeaths: deps.workerDeaths,
       others: workerSnapshots,
     },
   });

@@ -43,7 +43,7 @@ import { type ClusterComposition, composeCluster } from './cluster.js';
 import { nodeStats } from './node-stats.js';
 import type { Copies } from './replication.js';
 
-export interface FilesParts {
+export interface FilesDeps {
   readonly config: Pick<
     ServerConfig,
     'data' | 'store' | 'bucket' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
@@ -83,7 +83,7 @@ export interface FilesComposition {
   readonly apiRoutes: readonly Route[];
 }
 
-export async function composeFiles(parts: FilesParts): Promise<FilesComposition> {
+export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
   const {
     config,
     logger,
@@ -100,12 +100,12 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
     refuseWrites,
     isReplicated,
     closers,
-  } = parts;
+  } = deps;
   const staging = await openStaging(config);
-  const store = new MaintenanceStore(parts.store, { refuseWrites });
+  const store = new MaintenanceStore(deps.store, { refuseWrites });
   const catalog = new FileCatalog({ store, retention, kv, clock, random });
-  const fileParts = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
-  const files = new FileService(fileParts);
+  const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
+  const files = new FileService(fileDeps);
   const freeBytes = async () => {
     if (config.bucket !== undefined) return limits.bucketRoomBytes;
     return config.store === undefined ? (await diskSpaceOf(config.data)).freeBytes : freemem();
@@ -125,13 +125,13 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
   closers.add(() => streams.close());
   const cluster = await composeCluster({
     ...{ config, opened, logger, store, kv, clock, random, health, monitor, refuseWrites },
-    ...{ rebalancing: parts.copies?.rebalancing, keepers: parts.copies?.keepers, mend: parts.copies?.mend },
-    locate: parts.copies?.locate,
+    ...{ rebalancing: deps.copies?.rebalancing, keepers: deps.copies?.keepers, mend: deps.copies?.mend },
+    locate: deps.copies?.locate,
     stats: nodeStats({ store: own, freeBytes, bytesMax: config.cache?.bytesMax, connections, streams }),
     chunkCount: async () => (await files.counts()).chunks,
   });
   const uploads = new UploadSessions({
-    ...fileParts,
+    ...fileDeps,
     staging,
     isShared: isReplicated,
     report: (err) => logger.warn({ err }, 'upload sessions that have expired were not swept'),
@@ -158,7 +158,7 @@ export async function composeFiles(parts: FilesParts): Promise<FilesComposition>
 }
 
 /** With a store that the caller has handed in, the staged ends of unfinished uploads are kept in memory. */
-async function openStaging({ data, store }: FilesParts['config']): Promise<StagingArea> {
+async function openStaging({ data, store }: FilesDeps['config']): Promise<StagingArea> {
   if (store !== undefined) return new MemoryStaging();
   return StagingFiles.open(nodeFileSystem, join(data, 'staging'));
 }

@@ -3,35 +3,35 @@
 
 import type { HttpFace } from '../../api/http/http-handler.js';
 import type { NodeCalls } from '../../api/listener/dispatcher.js';
-import type { RpcParts } from '../../api/rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { Lane } from '../../api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
-import type { AgentParts } from '../../api/rpc/services/agent-service.js';
+import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { ServerConfig } from '../config/config.js';
 import { version } from '../version.js';
 
-interface OwnStoreParts extends Pick<AgentParts, 'store' | 'clock' | 'beginHold'> {
+interface OwnStoreDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
   /** Undefined for a node by itself. */
-  readonly copies: Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> | undefined;
+  readonly copies: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> | undefined;
 }
 
-export interface NodeCallsParts {
+export interface NodeCallsDeps {
   readonly config: Pick<ServerConfig, 'lane'>;
   /** What clients are answered with. */
-  readonly clients: RpcParts;
+  readonly clients: RpcDeps;
   /** This node's own. Nobody asks here what needs its blobs: the calling node has done so. */
   readonly store: BlobStore;
-  readonly outboards: RpcParts['outboards'];
-  readonly admit: RpcParts['admit'];
-  readonly agent: AgentParts | undefined;
+  readonly outboards: RpcDeps['outboards'];
+  readonly admit: RpcDeps['admit'];
+  readonly agent: AgentDeps | undefined;
   readonly http: Pick<HttpFace, 'refuse'>;
 }
 
-export function agentParts({ config, store, clock, beginHold, copies }: OwnStoreParts): AgentParts {
+export function agentParts({ config, store, clock, beginHold, copies }: OwnStoreDeps): AgentDeps {
   const known = () => {
     if (copies === undefined) throw new CairnError('failed_precondition', 'this node keeps no copies for others');
     return copies;
@@ -47,9 +47,9 @@ export function agentParts({ config, store, clock, beginHold, copies }: OwnStore
   };
 }
 
-export function composeNodeCalls(parts: NodeCallsParts): NodeCalls {
-  const { config, clients, store, outboards, admit, agent, http } = parts;
-  const rpcParts: RpcParts = {
+export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
+  const { config, clients, store, outboards, admit, agent, http } = deps;
+  const rpcDeps: RpcDeps = {
     ...clients,
     ...{ store, outboards, admit, agent },
     keptUntil: undefined,
@@ -65,7 +65,7 @@ export function composeNodeCalls(parts: NodeCallsParts): NodeCalls {
     readersElsewhere: undefined,
     completeTrees: undefined,
   };
-  const lane = config.lane ? new Lane(rpcParts) : undefined;
+  const lane = config.lane ? new Lane(rpcDeps) : undefined;
   const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
-  return { lane, handler: rpcHandler(rpcParts, (request, response) => http.refuse(request, response, notFound), lane) };
+  return { lane, handler: rpcHandler(rpcDeps, (request, response) => http.refuse(request, response, notFound), lane) };
 }

@@ -4,7 +4,7 @@ import { cpus, freemem, totalmem } from 'node:os';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { NodeStats } from '../../cluster/heartbeats.js';
 
-export interface NodeStatsParts {
+export interface NodeStatsDeps {
   readonly store: Pick<BlobStore, 'usage'>;
   /** Bytes that the disk below the store has left. */
   freeBytes(): Promise<number>;
@@ -16,8 +16,8 @@ export interface NodeStatsParts {
 }
 
 /** Each call tells the use of the processors since the one before. */
-export function nodeStats(parts: NodeStatsParts): () => Promise<NodeStats> {
-  const { store, freeBytes, bytesMax = Number.POSITIVE_INFINITY, connections, streams } = parts;
+export function nodeStats(deps: NodeStatsDeps): () => Promise<NodeStats> {
+  const { store, freeBytes, bytesMax = Number.POSITIVE_INFINITY, connections, streams } = deps;
   let before = processorTimes();
   return async () => {
     const [usage, free, connectedClients] = await Promise.all([store.usage(), freeBytes(), connections()]);

@@ -7,7 +7,7 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { StreamClient } from '../../client/services/stream-client.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 
-export interface ReadersElsewhereParts {
+export interface ReadersElsewhereDeps {
   readonly opened: Pick<OpenedNodes, 'nodes' | 'peers'>;
   /** This node. */
   readonly nodeId: string;
@@ -16,7 +16,7 @@ export interface ReadersElsewhereParts {
 }
 
 /** Nodes that do not answer soon count none. */
-export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsewhereParts) {
+export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsewhereDeps) {
   return async (key: string): Promise<number> => {
     const others = opened.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     if (others.length === 0) return 0;

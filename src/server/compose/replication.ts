@@ -1,7 +1,7 @@
 // Puts together the blobs of a cluster: this node's own store and those of the other nodes become one. Until it is decided where blobs
 // lie, a node that has some goes on by itself; a node without any takes none.
 
-import type { AgentParts } from '../../api/rpc/services/agent-service.js';
+import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import { Places } from '../../base/async/semaphore.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -17,7 +17,7 @@ import { AgentClient } from '../../client/services/agent-client.js';
 import type { Cluster, LocatedReplica } from '../../cluster/cluster.js';
 import type { ClusterMember } from '../../cluster/cluster-member.js';
 import type { Rebalancing } from '../../cluster/rebalancing.js';
-import { isWholeIn, type RecoveryParts } from '../../cluster/recovery.js';
+import { isWholeIn, type RecoveryDeps } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
@@ -37,7 +37,7 @@ import { currentCopiesMin } from '../../store/replicated/quorum/replica-set.js';
 import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
 import { UseTellingStore } from '../../store/replicated/read-reporting-store.js';
-import { fillGroup, type MoveParts } from '../../store/replicated/repair/backfill.js';
+import { fillGroup, type MoveDeps } from '../../store/replicated/repair/backfill.js';
 import { type DamagedCopies, repairDamage } from '../../store/replicated/repair/damage-repair.js';
 import { Pace } from '../../store/replicated/repair/rate-limiter.js';
 import { Mover } from '../../store/replicated/repair/rebalancer.js';
@@ -52,7 +52,7 @@ import type { createLogger } from '../config/logger.js';
 import type { OwnNode } from './cluster.js';
 import { type ClusterNotes, composeNotes } from './key-records.js';
 
-export interface CopiesParts {
+export interface CopiesDeps {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'gateways'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -73,8 +73,8 @@ export interface CopiesParts {
   findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
-export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> {
-  readonly mend: NonNullable<RecoveryParts['mend']>;
+export interface Copies extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> {
+  readonly mend: NonNullable<RecoveryDeps['mend']>;
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
   readonly keepers: Pick<Cluster, 'copyCount' | 'keepersOf'>;
@@ -105,13 +105,13 @@ export interface Copies extends Pick<AgentParts, 'fill' | 'writesSettled' | 'swe
   close(): Promise<void>;
 }
 
-export async function composeCopies(parts: CopiesParts): Promise<Copies> {
-  const { config, logger, clock, random, kv, opened, onReplicated } = parts;
+export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
+  const { config, logger, clock, random, kv, opened, onReplicated } = deps;
   const { rows, nodes, peers, generation } = opened;
   const self = config.nodeId;
   const map = new FollowedMap({ self, rows, nodes });
   const own = new OwnStore({
-    ...{ store: parts.store, map, clock, promises: parts.promises, sweepsCount: parts.sweepsCount },
+    ...{ store: deps.store, map, clock, promises: deps.promises, sweepsCount: deps.sweepsCount },
     onSweepLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
   });
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
@@ -127,17 +127,17 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     return agentAt(node.url);
   };
   const clusterNotes = composeNotes({
-    ...{ notes: parts.notes, map, behind, blobs: replicated, clock, nodeOf: agentOf },
+    ...{ notes: deps.notes, map, behind, blobs: replicated, clock, nodeOf: agentOf },
   });
   const swept: SweptNode = {
     condemn: (...sweep) => own.condemn(...sweep),
     endSweep: (...sweep) => own.endSweep(...sweep),
-    findHeld: (some) => parts.findHeld(some),
+    findHeld: (some) => deps.findHeld(some),
   };
   const sweeps = new Sweeps({
     ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
     async clientNodes() {
-      const members = (await parts.members?.list()) ?? [];
+      const members = (await deps.members?.list()) ?? [];
       return clientNodes(
         nodes.list(),
         members.map(({ name }) => name),
@@ -193,8 +193,8 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   const isHolder =
     !wasReplica &&
     (!hasPlace || hasOldBlobs()) &&
-    (settingsIn(rows) === undefined || (await parts.store.list({ limit: 1 })).length > 0);
-  const moveParts: MoveParts = {
+    (settingsIn(rows) === undefined || (await deps.store.list({ limit: 1 })).length > 0);
+  const moveDeps: MoveDeps = {
     ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
     notes: clusterNotes.groups,
     pace: (...bytes) => pace.take(...bytes),
@@ -213,7 +213,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
   };
   const mover = new Mover({
-    ...moveParts,
+    ...moveDeps,
     kv,
     needsComparison: generation?.needsComparison ?? false,
     onInPlace: () => nodes.dropCapability(self, holdsBlobs),
@@ -228,7 +228,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
   };
   const stopLooking = map.onChange(look);
   look();
-  const alone = new LoneStore({ store: parts.store, isReplicated: () => isReplicated, others: replicated });
+  const alone = new LoneStore({ store: deps.store, isReplicated: () => isReplicated, others: replicated });
   const now = () => (isReplicated ? clients : alone);
 
   let sharedHoldsCount = 0;
@@ -270,7 +270,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       delete: (...blobs) => now().delete(...blobs),
       list: (options) => now().list(options),
       usage: () => now().usage(),
-      close: () => parts.store.close(),
+      close: () => deps.store.close(),
     },
     get isCompared() {
       return mover.isCompared;
@@ -312,7 +312,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       if (!map.placement.groups[group]?.replicas.includes(self)) {
         throw new CairnError('failed_precondition', `this node keeps no copies of group ${group}`);
       }
-      for await (const progress of fillGroup(moveParts, group, signal)) onProgress(progress);
+      for await (const progress of fillGroup(moveDeps, group, signal)) onProgress(progress);
     },
     writesSettled,
     addWriter(settled, gone) {
@@ -321,15 +321,15 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
     },
     spread: (...written) => replicated.spread(...written),
     async mend(chunk, signal) {
-      if (isReplicated) return mendCopies(moveParts, chunk, signal);
-      return { isWhole: await isWholeIn(parts.store, chunk, signal), mendedCopies: 0 };
+      if (isReplicated) return mendCopies(moveDeps, chunk, signal);
+      return { isWhole: await isWholeIn(deps.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
       keeper = new PlacementKeeper({
         ...{ kv, clock },
         state: () => stateFor(member.turn),
         compare: () => member.compare(),
-        beginsPlacing: async () => parts.members?.requireCopies(),
+        beginsPlacing: async () => deps.members?.requireCopies(),
         onFailed: (err) => logger.warn({ err }, 'it could not be changed where blobs lie: trying again'),
       });
       map.onChange(() => {
@@ -341,7 +341,7 @@ export async function composeCopies(parts: CopiesParts): Promise<Copies> {
       member.whenJoined(() => {
         mover.start();
         const onFailed = (err: unknown) => logger.warn({ err }, 'damaged copies could not be repaired: retrying');
-        repairing = repairDamage({ ...moveParts, store: parts.store, onFailed }, stopping.signal);
+        repairing = repairDamage({ ...moveDeps, store: deps.store, onFailed }, stopping.signal);
         generation?.start({
           changesCount: () => own.changesCount,
           isReplica: () => isReplicated && !hasOldBlobs(),

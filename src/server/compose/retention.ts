@@ -1,7 +1,7 @@
 // Puts together what decides which blobs stay: all that needs them, here and on other servers, and what collects parts that nothing
 // needs. A cache also lets go of the blobs that were used least lately.
 
-import type { RetentionParts as RetentionCalls } from '../../api/rpc/services/retention-service.js';
+import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { GatheringStore } from '../../base/batching-store.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -22,13 +22,13 @@ import type { HealthMonitor } from '../health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
-import { type Cache, type CacheParts, evictedBucket, promising } from '../open/open-cache.js';
+import { type Cache, type CacheDeps, evictedBucket, promising } from '../open/open-cache.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './collector.js';
 import type { Copies } from './replication.js';
 import type { SharedNumbers } from './share-with-worker.js';
 
-export interface RetentionParts
-  extends CacheParts,
+export interface RetentionDeps
+  extends CacheDeps,
     Pick<CollectorComposition, 'background' | 'kv' | 'knownMetadata' | 'looksAtAll'> {
   /** This server's own, or that of its bucket. */
   readonly own: BlobStore;
@@ -60,14 +60,14 @@ export function hasNotes(store: BlobStore): store is LocalStore | BucketStore {
   return store instanceof LocalStore || store instanceof BucketStore;
 }
 
-export async function composeRetention(parts: RetentionParts): Promise<RetentionComposition> {
-  const { kv, clock, own, copies, cache, numbers, closers } = parts;
+export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
+  const { kv, clock, own, copies, cache, numbers, closers } = deps;
   const blobs = copies?.store ?? new GatheringStore(own);
   const kinds = dataKinds.roots({ store: blobs, kv });
   const byMetadata = new NeededBlobs({ kv, clock, kinds });
   // A restore of etcd, also under running servers, interrupts the watch of these rows.
-  const { rows } = parts.nodes;
-  if (parts.config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
+  const { rows } = deps.nodes;
+  if (deps.config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
   const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
   // Also a node without gateways must not collect the values of keys on other nodes.
@@ -77,7 +77,7 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
   };
   const shared = () => (own instanceof BucketStore ? own : copies?.isReplicated ? copies.sweeps : undefined);
   const guard = await composeMetadataGuard({
-    ...parts,
+    ...deps,
     refuseForgetful() {
       if (own instanceof BucketStore) own.refuseForgetful();
     },
@@ -87,7 +87,7 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
     if (guard.refusal !== undefined || (isAsked && own instanceof BucketStore)) await guard.verify().catch(() => {});
     return guard.refusal;
   };
-  parts.monitor.add(metadataTrustCheck(distrust));
+  deps.monitor.add(metadataTrustCheck(distrust));
   const letGo = (need: Need) => collector.letGo(need);
   const holds = new PartHolds(numbers.holds, letGo);
   const retaining = new RetainingStore({
@@ -115,11 +115,11 @@ export async function composeRetention(parts: RetentionParts): Promise<Retention
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
-    parts.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
+    deps.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
   const isSuspended = () => guard.refusal !== undefined || (own instanceof BucketStore && own.isForgetful);
-  const collector = composeCollector({ ...parts, store: blobs, retaining, isSuspended }, guard);
-  parts.monitor.add(collectionCheck(collector));
+  const collector = composeCollector({ ...deps, store: blobs, retaining, isSuspended }, guard);
+  deps.monitor.add(collectionCheck(collector));
   closers.add(() => collector.close());
   return {
     retaining,

@@ -18,14 +18,14 @@ export interface ScrubComposition {
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
 }
 
-export async function composeScrubber(parts: {
+export async function composeScrubber(deps: {
   readonly config: Pick<ServerConfig, 'data'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly background: BackgroundTime;
   readonly store: BlobStore;
 }): Promise<ScrubComposition | undefined> {
-  const { config, logger, clock, background, store } = parts;
+  const { config, logger, clock, background, store } = deps;
   if (store instanceof BucketStore) return { scrubber: onDemand(store), damaged: store };
   if (!(store instanceof LocalStore)) return undefined;
   const scrubber = await Scrubber.open({

@@ -10,7 +10,7 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import type { SharedChange, SharedParts, StoreOwner } from '../../store/cas/main-thread-store.js';
+import type { SharedChange, SharedDeps, StoreOwner } from '../../store/cas/main-thread-store.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedPromises } from '../../store/gc/leases.js';
 import type { Handlers } from '../threads/channel.js';
@@ -84,7 +84,7 @@ export interface AskedAdmission {
 }
 
 export interface SharedWithWorker {
-  readonly parts: SharedParts;
+  readonly deps: SharedDeps;
   readonly shares: BudgetShares;
   readonly handlers: Handlers;
   /** Aborts during `release`, when no commit of the worker is in flight any more. */
@@ -95,7 +95,7 @@ export interface SharedWithWorker {
 
 /** Shares the store with one worker. */
 export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChange) => void): SharedWithWorker {
-  const { parts, owner, end } = sharing.store.share(onChange);
+  const { deps, owner, end } = sharing.store.share(onChange);
   const shares = { budgetBytes: number(), messageBytes: number() };
   const gone = new AbortController();
   /** Objects that stand for the worker's HTTP/2 sessions, to which tokens belong. */
@@ -106,7 +106,7 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
     return session;
   };
   return {
-    parts,
+    deps,
     shares,
     gone: gone.signal,
     async release() {

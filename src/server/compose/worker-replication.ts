@@ -15,11 +15,11 @@ import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { UseTellingStore } from '../../store/replicated/read-reporting-store.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
-import { type FollowNodesParts, followNodes } from '../open/follow-nodes.js';
+import { type FollowNodesDeps, followNodes } from '../open/follow-nodes.js';
 import type { ThreadLink } from '../threads/channel.js';
 import { linkedKv } from '../threads/kv-proxy.js';
 
-export interface WorkerCopiesParts extends Pick<FollowNodesParts, 'logger' | 'tracer'> {
+export interface WorkerCopiesDeps extends Pick<FollowNodesDeps, 'logger' | 'tracer'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'durability' | 'cache'> & {
     readonly tls: ServerConfig['raft']['tls'];
   };
@@ -40,8 +40,8 @@ export interface WorkerCopies {
 }
 
 /** Fails as the metadata does. */
-export async function openWorkerCopies(parts: WorkerCopiesParts): Promise<WorkerCopies> {
-  const { config, own, deleter, owner, logger, clock, random, tracer } = parts;
+export async function openWorkerCopies(deps: WorkerCopiesDeps): Promise<WorkerCopies> {
+  const { config, own, deleter, owner, logger, clock, random, tracer } = deps;
   const self = config.nodeId;
   const kv = linkedKv(owner);
   const opened = await followNodes({

@@ -16,9 +16,9 @@ import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
 import { createCors } from '../../api/listener/cors.js';
 import { createEntrance, isForNodes, type LaneChoice, laneStreams, plainGets } from '../../api/listener/dispatcher.js';
-import type { PortParts } from '../../api/listener/protocol-listener.js';
+import type { PortDeps } from '../../api/listener/protocol-listener.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
-import type { Admission, LaneParts } from '../../api/rpc/call/rpc-deps.js';
+import type { Admission, LaneDeps } from '../../api/rpc/call/rpc-deps.js';
 import { Lane } from '../../api/rpc/fast-path/fast-path.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
@@ -41,7 +41,7 @@ import { linkedFiles } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
 import { gatewayReading } from './gateways.js';
 import type { AskedAdmission, BudgetShares, SharedNumbers } from './share-with-worker.js';
-import type { WorkerCopiesParts } from './worker-replication.js';
+import type { WorkerCopiesDeps } from './worker-replication.js';
 
 export type WorkerConfig = Pick<
   ServerConfig,
@@ -63,10 +63,10 @@ export type WorkerConfig = Pick<
   | 'nodeId'
 > & {
   /** Undefined for a node that keeps no copies for others. */
-  readonly cluster: WorkerCopiesParts['config'] | undefined;
+  readonly cluster: WorkerCopiesDeps['config'] | undefined;
 };
 
-export interface ComposeWorkerParts {
+export interface ComposeWorkerDeps {
   readonly config: WorkerConfig;
   /** Tells this worker's calls from those of other threads, in the log. */
   readonly name: string;
@@ -96,7 +96,7 @@ export interface WorkerComposition {
   listenersFor(
     address: ListenAddress,
     forwarder: Forwarder,
-  ): RequestListeners & Pick<PortParts, 'lmof' | 'budget' | 'http2'>;
+  ): RequestListeners & Pick<PortDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
 /** What answers clients. */
@@ -105,8 +105,8 @@ interface Answerers {
   readonly http: HttpFace;
 }
 
-export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
-  const { config, name, outboards, numbers, shares, owner, logger, clock, random, tracer, connections } = parts;
+export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
+  const { config, name, outboards, numbers, shares, owner, logger, clock, random, tracer, connections } = deps;
   const serving = new ServingState();
   const metrics = createMetrics({ connections });
   const shutdown = new AbortController();
@@ -133,7 +133,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     isOpen: () => !hasAccounts(),
     admit: (caller, need) => (hasAccounts() ? owner.ask<Principal>('pass', { caller, need }) : everybody),
   };
-  const laneParts = {
+  const laneDeps = {
     ...{ clock, budget, logger, serving, nextCallId, onCall },
     keptUntil: keptUntil(clock, numbers.promises),
     admit: ownersAdmission(owner, hasAccounts, config.transportTokens),
@@ -147,9 +147,9 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
   const answerersOver = (
     store: BlobStore,
     outboards: Outboards,
-    remoteExecution?: LaneParts['remoteExecution'],
+    remoteExecution?: LaneDeps['remoteExecution'],
   ): Answerers => {
-    const over = { ...laneParts, store, outboards };
+    const over = { ...laneDeps, store, outboards };
     const files = linkedFiles(owner, { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
@@ -160,16 +160,16 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
   const store = observed(
     new LoneStore({
-      ...{ store: parts.store, isReplicated },
+      ...{ store: deps.store, isReplicated },
       others: {
         spread: (written, { part, signal } = {}) => owner.ask('spread', { written, part }, signal),
-        delete: (...blobs) => parts.store.delete(...blobs),
+        delete: (...blobs) => deps.store.delete(...blobs),
       },
     }),
   );
   const remoteExecution = config.gateways.includes('bazel')
     ? gatewayReading({
-        ...{ store, notes: parts.store.notes, durability: config.durability },
+        ...{ store, notes: deps.store.notes, durability: config.durability },
         countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
       })
     : undefined;
@@ -182,7 +182,7 @@ export function composeWorker(parts: ComposeWorkerParts): WorkerComposition {
     clock,
   });
   const nodeLane = new Lane({
-    ...{ ...laneParts, outboards, store: parts.own },
+    ...{ ...laneDeps, outboards, store: deps.own },
     ...{ keptUntil: undefined, admit: nodeAdmission(nodeGate) },
   });
   const answerers = () => (isReplicated() ? together : alone);

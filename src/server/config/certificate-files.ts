@@ -12,7 +12,7 @@ import { limits } from '../../base/limits.js';
 import type { TlsFiles } from './config.js';
 import type { createLogger } from './logger.js';
 
-export interface CertificateFilesParts {
+export interface CertificateFilesDeps {
   readonly files: TlsFiles;
   readonly clock: Clock;
   readonly logger: ReturnType<typeof createLogger>;
@@ -21,33 +21,33 @@ export interface CertificateFilesParts {
 }
 
 export class CertificateFiles {
-  readonly #parts: CertificateFilesParts;
+  readonly #deps: CertificateFilesDeps;
   #seen: string;
   #cancelLook: () => void = () => {};
   #isClosed = false;
 
-  private constructor(parts: CertificateFilesParts, seen: string) {
-    this.#parts = parts;
+  private constructor(deps: CertificateFilesDeps, seen: string) {
+    this.#deps = deps;
     this.#seen = seen;
     this.#lookLater();
   }
 
   /** Reads the files, and begins to watch them. `failed_precondition` when they are missing or do not fit together. */
-  static async open(parts: CertificateFilesParts): Promise<{ files: CertificateFiles; certificates: Certificates }> {
-    const seen = await stamp(parts.files);
-    const certificates = await read(parts.files);
-    warnOfTheEnd(certificates, parts);
-    return { files: new CertificateFiles(parts, seen), certificates };
+  static async open(deps: CertificateFilesDeps): Promise<{ files: CertificateFiles; certificates: Certificates }> {
+    const seen = await stamp(deps.files);
+    const certificates = await read(deps.files);
+    warnOfTheEnd(certificates, deps);
+    return { files: new CertificateFiles(deps, seen), certificates };
   }
 
   /** Reads the files anew. Never rejects: what is wrong is logged. */
   async reload(): Promise<void> {
-    const { files, logger, onChange } = this.#parts;
+    const { files, logger, onChange } = this.#deps;
     try {
       this.#seen = await stamp(files);
       const certificates = await read(files);
       onChange(certificates);
-      warnOfTheEnd(certificates, this.#parts);
+      warnOfTheEnd(certificates, this.#deps);
       logger.info({ certificate: files.cert }, 'certificates were read anew');
     } catch (error) {
       logger.error({ err: error }, 'certificates could not be read anew: the old ones stay');
@@ -60,12 +60,12 @@ export class CertificateFiles {
   }
 
   #lookLater(): void {
-    this.#cancelLook = this.#parts.clock.after(limits.certificatesLookMilliseconds, () => void this.#look());
+    this.#cancelLook = this.#deps.clock.after(limits.certificatesLookMilliseconds, () => void this.#look());
   }
 
   async #look(): Promise<void> {
     // A file that is being replaced may be missing for a moment.
-    const now = await stamp(this.#parts.files).catch(() => this.#seen);
+    const now = await stamp(this.#deps.files).catch(() => this.#seen);
     if (now !== this.#seen) await this.reload();
     if (!this.#isClosed) this.#lookLater();
   }
@@ -100,7 +100,7 @@ async function about<T>(path: string, work: () => Promise<T> | T): Promise<T> {
   }
 }
 
-function warnOfTheEnd({ cert }: Certificates, { clock, files, logger }: CertificateFilesParts): void {
+function warnOfTheEnd({ cert }: Certificates, { clock, files, logger }: CertificateFilesDeps): void {
   const end = parseTime(new X509Certificate(cert).validTo);
   if (end - clock.now() > limits.certificateEndMilliseconds) return;
   logger.warn(

@@ -55,8 +55,8 @@ async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Prom
   const logger = createLogger(config.logLevel);
   const metadata = await openMetadata({ config, logger, clock: systemClock });
   try {
-    const parts = { kv: metadata.kv, clock: systemClock, random: systemRandom, logger, passwordCost };
-    const accounts = await openAccounts(parts);
+    const deps = { kv: metadata.kv, clock: systemClock, random: systemRandom, logger, passwordCost };
+    const accounts = await openAccounts(deps);
     try {
       return await work(new OfflineAccounts(accounts));
     } finally {
@@ -68,16 +68,16 @@ async function withAccounts<T>(data: string, work: (admin: AccountAdmin) => Prom
 }
 
 class OfflineAccounts implements AccountAdmin {
-  constructor(private readonly parts: Accounts) {}
+  constructor(private readonly deps: Accounts) {}
 
   async addAccount({ name, roles, password, email = '' }: NewAccount): Promise<AccountInfo> {
     const passwordHash = password === undefined ? undefined : await this.#hash(password);
-    return this.parts.book.add({ name, roles, passwordHash, email });
+    return this.deps.book.add({ name, roles, passwordHash, email });
   }
 
   async *accounts(): AsyncGenerator<AccountInfo> {
     for (let after: string | undefined; ; ) {
-      const page: Account[] = await this.parts.book.list({ after, limit: limits.kvPageCountMax });
+      const page: Account[] = await this.deps.book.list({ after, limit: limits.kvPageCountMax });
       yield* page;
       if (page.length < limits.kvPageCountMax) return;
       after = page.at(-1)!.name;
@@ -85,40 +85,40 @@ class OfflineAccounts implements AccountAdmin {
   }
 
   setRoles(name: string, roles: readonly RoleName[]): Promise<AccountInfo> {
-    return this.parts.book.setRoles(name, roles);
+    return this.deps.book.setRoles(name, roles);
   }
 
   removeAccount(name: string): Promise<void> {
-    return this.parts.book.remove(name, { evenTheLast: true });
+    return this.deps.book.remove(name, { evenTheLast: true });
   }
 
   async setPassword(name: string | undefined, password: string): Promise<void> {
-    await this.parts.book.setPassword(required(name), await this.#hash(password));
+    await this.deps.book.setPassword(required(name), await this.#hash(password));
   }
 
   async createToken({ account, label = '', operations = [], seconds = 0 }: NewToken) {
     const wish = { name: required(account), label, operations, seconds };
-    const { text, token } = await mintToken(this.parts, systemClock, everybody, wish);
+    const { text, token } = await mintToken(this.deps, systemClock, everybody, wish);
     return { ...token, expiresAt: token.expiresAt, token: text };
   }
 
   async *tokens(account: string | undefined): AsyncGenerator<TokenInfo> {
-    for (const token of await this.parts.book.tokens(required(account))) {
+    for (const token of await this.deps.book.tokens(required(account))) {
       yield { ...token, expiresAt: token.expiresAt, ...(token.parent && { parentId: token.parent.id }) };
     }
   }
 
   revokeToken(account: string | undefined, id: string): Promise<void> {
-    return this.parts.book.revokeToken(required(account), id);
+    return this.deps.book.revokeToken(required(account), id);
   }
 
   rotateKey(overlapSeconds: number): Promise<void> {
-    return this.parts.rotateKey(overlapSeconds);
+    return this.deps.rotateKey(overlapSeconds);
   }
 
   #hash(password: string): Promise<string> {
     refuseWeak(password);
-    return this.parts.hasher.hash(password);
+    return this.deps.hasher.hash(password);
   }
 }
 

@@ -24,8 +24,8 @@ export async function rebuildIndex(data: string): Promise<StoreUsage> {
   await refuseBucket(data);
   const config = serverConfig({ data });
   const logger = createLogger(config.logLevel);
-  const parts = { config, logger, clock: systemClock, random: systemRandom };
-  const store = await openDataDirectory({ ...parts, adaptIndex: beginningEmpty });
+  const deps = { config, logger, clock: systemClock, random: systemRandom };
+  const store = await openDataDirectory({ ...deps, adaptIndex: beginningEmpty });
   try {
     return await store.usage();
   } finally {

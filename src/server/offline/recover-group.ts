@@ -7,14 +7,14 @@ import { CairnError } from '../../base/errors.js';
 import { systemRandom } from '../../base/random.js';
 import { forgetNodeTxn } from '../../cluster/node-rows.js';
 import { nodeFileSystem, privateFileSystem } from '../../lib/log/node-file-system.js';
-import { lastEntryOf, type Recovered, type RecoverParts, recoverAlone } from '../../meta/raft/recover-alone.js';
+import { lastEntryOf, type RecoverDeps, type Recovered, recoverAlone } from '../../meta/raft/recover-alone.js';
 import { serverConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
 import { openDataDirectory } from '../open/data-directory.js';
 
 /** `failed_precondition` when a server has it open, `not_found` when it holds no node of a group. */
 export function recoverGroup(data: string): Promise<Recovered> {
-  return withStoppedNode(data, (parts) => recoverAlone({ ...parts, txnFor: ({ name }) => forgetNodeTxn(name) }));
+  return withStoppedNode(data, (deps) => recoverAlone({ ...deps, txnFor: ({ name }) => forgetNodeTxn(name) }));
 }
 
 /** As `lastEntryOf`. Fails as `recoverGroup` does. */
@@ -22,16 +22,16 @@ export function lastRaftEntry(data: string): ReturnType<typeof lastEntryOf> {
   return withStoppedNode(data, lastEntryOf);
 }
 
-async function withStoppedNode<T>(data: string, work: (parts: RecoverParts) => Promise<T>): Promise<T> {
+async function withStoppedNode<T>(data: string, work: (deps: RecoverDeps) => Promise<T>): Promise<T> {
   if (!(await nodeFileSystem.list(data)).includes('raft')) {
     throw new CairnError('not_found', `${data} holds no node of a raft group`);
   }
   const config = serverConfig({ data });
-  const parts = { logger: createLogger('warn'), clock: systemClock, random: systemRandom };
+  const deps = { logger: createLogger('warn'), clock: systemClock, random: systemRandom };
   // The store is opened for the sake of its lock, which a running server would hold.
-  const store = await openDataDirectory({ config, ...parts });
+  const store = await openDataDirectory({ config, ...deps });
   try {
-    return await work({ ...parts, fs: privateFileSystem, directory: join(data, 'raft') });
+    return await work({ ...deps, fs: privateFileSystem, directory: join(data, 'raft') });
   } finally {
     await store.close();
   }

@@ -6,12 +6,12 @@ import { systemRandom } from '../../base/random.js';
 import { noUse } from '../../store/bucket/delete/blob-use.js';
 import type { ServerConfig } from '../config/config.js';
 import { createLogger } from '../config/logger.js';
-import { type OpenBucketParts, type OpenedBucket, openBucket } from '../open/open-bucket.js';
+import { type OpenBucketDeps, type OpenedBucket, openBucket } from '../open/open-bucket.js';
 
 /** `failed_precondition` while a server uses the same data directory. */
 export async function withBucket<T>(
   config: ServerConfig,
-  options: Pick<OpenBucketParts, 'takesBucket'>,
+  options: Pick<OpenBucketDeps, 'takesBucket'>,
   work: (opened: OpenedBucket) => Promise<T>,
 ): Promise<T> {
   const { bucket } = config;

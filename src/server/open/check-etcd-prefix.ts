@@ -8,26 +8,26 @@ import type { KvStore } from '../../meta/kv.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 
-export interface EtcdPrefixParts {
+export interface EtcdPrefixDeps {
   readonly config: Pick<ServerConfig, 'etcd' | 'etcdPrefix'>;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
   readonly clock: Clock;
 }
 
 /** Fails with `failed_precondition` for a new cluster. One that exists already is only warned: its data has to stay reachable. */
-export async function checkEtcdPrefix(kv: KvStore, parts: EtcdPrefixParts): Promise<void> {
+export async function checkEtcdPrefix(kv: KvStore, deps: EtcdPrefixDeps): Promise<void> {
   const isNew = !(await hasClusterAt(kv, ''));
   if (isNew) await refuseInnerCluster(kv);
-  const outer = await findOuterPrefix(parts);
+  const outer = await findOuterPrefix(deps);
   if (outer === undefined) return;
   const message =
-    `--etcd-prefix ${parts.config.etcdPrefix} is inside ${outer}, the prefix of another cluster, which takes these keys ` +
+    `--etcd-prefix ${deps.config.etcdPrefix} is inside ${outer}, the prefix of another cluster, which takes these keys ` +
     'for its own: give each cluster a prefix that does not begin with that of the other';
   if (isNew) throw new CairnError('failed_precondition', message);
-  parts.logger.warn(message);
+  deps.logger.warn(message);
 }
 
-async function findOuterPrefix({ config, clock }: EtcdPrefixParts): Promise<string | undefined> {
+async function findOuterPrefix({ config, clock }: EtcdPrefixDeps): Promise<string | undefined> {
   const [first, ...rest] = [...config.etcdPrefix];
   const around = new EtcdKv({ endpoints: config.etcd, prefix: first!, clock });
   try {

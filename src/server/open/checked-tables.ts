@@ -8,24 +8,24 @@ import { limits } from '../../base/limits.js';
 import { systemCode } from '../../base/node/system-error.js';
 import { damageOfTable, tablesIn } from '../../lib/leveldb/level-files.js';
 
-export interface CheckedTablesParts {
+export interface CheckedTablesDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   /** The directories of the databases. */
   readonly directories: () => Promise<readonly string[]>;
 }
 
 export class CheckedTables {
-  readonly #parts: CheckedTablesParts;
+  readonly #deps: CheckedTablesDeps;
   /** When each table was last found whole, by path. */
   #checkedAt = new Map<string, number>();
 
-  constructor(parts: CheckedTablesParts) {
-    this.#parts = parts;
+  constructor(deps: CheckedTablesDeps) {
+    this.#deps = deps;
   }
 
   /** Throws `corrupt` if a table is damaged. Awaits `rest` after each that was read. Concurrent calls may read a table twice. */
   async refuseDamaged(rest: () => Promise<void>): Promise<void> {
-    const { clock, directories } = this.#parts;
+    const { clock, directories } = this.#deps;
     const checkedAt = new Map<string, number>();
     for (const directory of await directories()) {
       for (const path of await tablesIn(directory)) {
@@ -46,7 +46,7 @@ export class CheckedTables {
   async #refuse(path: string): Promise<void> {
     try {
       if ((await damageOfTable(path)) === undefined) return;
-      await sleep(this.#parts.clock, limits.tableAgainMilliseconds);
+      await sleep(this.#deps.clock, limits.tableAgainMilliseconds);
       const damage = await damageOfTable(path);
       if (damage === undefined) return;
       const advice = 'stop the server and run `cairn fsck`';

@@ -16,7 +16,7 @@ import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 
-export interface DataDirectoryParts {
+export interface DataDirectoryDeps {
   readonly config: Pick<ServerConfig, 'data' | 'durability' | 'indexMemoryBytes' | 'maintenanceIntervalMilliseconds'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -56,16 +56,10 @@ export function isReadOnly(data: string): Promise<boolean> {
 }
 
 /** `failed_precondition` when another process has the directory open, or a newer program wrote it. */
-export function openDataDirectory({
-  config,
-  logger,
-  adaptIndex,
-  fs,
-  ...parts
-}: DataDirectoryParts): Promise<LocalStore> {
+export function openDataDirectory({ config, logger, adaptIndex, fs, ...deps }: DataDirectoryDeps): Promise<LocalStore> {
   const index = levelIndexHome(join(config.data, 'index'));
   return openLocalStore({
-    ...parts,
+    ...deps,
     directory: config.data,
     fs: fs ?? nodeFileSystem,
     index: adaptIndex?.(index) ?? index,

@@ -7,9 +7,9 @@ import type { KvStore } from '../../meta/kv.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { readPem } from '../config/read-pem.js';
-import { Peers, type PeersParts } from './peers.js';
+import { Peers, type PeersDeps } from './peers.js';
 
-export interface FollowNodesParts extends Pick<PeersParts, 'clock' | 'token' | 'durability' | 'tracer'> {
+export interface FollowNodesDeps extends Pick<PeersDeps, 'clock' | 'token' | 'durability' | 'tracer'> {
   readonly logger: Pick<ReturnType<typeof createLogger>, 'warn'>;
   readonly kv: Pick<KvStore, 'txn' | 'range' | 'watch'>;
   readonly random: Random;
@@ -25,8 +25,8 @@ export interface OpenedNodes {
 }
 
 /** Fails as the metadata does. */
-export async function followNodes(parts: FollowNodesParts): Promise<OpenedNodes> {
-  const { logger, kv, clock, random, token, durability, tls, tracer } = parts;
+export async function followNodes(deps: FollowNodesDeps): Promise<OpenedNodes> {
+  const { logger, kv, clock, random, token, durability, tls, tracer } = deps;
   const rows = await FollowedRows.open({
     ...{ kv, clock, prefix: 'cluster/' },
     onFailed: (err) => logger.warn({ err }, 'changes of the cluster cannot be followed at present'),

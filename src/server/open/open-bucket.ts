@@ -23,11 +23,11 @@ import { Closers } from './closers.js';
 import { bucketDirectory } from './data-directory.js';
 import { knownMetadataObject } from './known-metadata-object.js';
 import { openMetadata } from './open-metadata.js';
-import type { OpenedStores, OpenStoresParts } from './open-stores.js';
+import type { OpenedStores, OpenStoresDeps } from './open-stores.js';
 import { refuseBackups } from './saved-metadata.js';
 import { tracedObjects } from './traced-engines.js';
 
-export interface OpenBucketParts extends Omit<OpenStoresParts, 'quota'> {
+export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   readonly bucket: BucketConfig;
   /** Gets the check of the bucket, once the store is open. */
   readonly monitor?: Pick<HealthMonitor, 'add'>;
@@ -46,8 +46,8 @@ export interface OpenedBucket extends Required<OpenedStores> {
 }
 
 /** Closing the metadata closes the store first. */
-export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> {
-  const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = parts;
+export async function openBucket(deps: OpenBucketDeps): Promise<OpenedBucket> {
+  const { config, bucket, logger, clock, random, tracer, setReadOnly, findHeld, use, isGuest, takesBucket } = deps;
   const { data } = config;
   refuseUnfit(config);
   const opened = bucket.objects ?? (await openObjectStore(bucket.url, { clock, random, ...surroundings }));
@@ -65,7 +65,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
       );
     }
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
+      ...{ config, logger, clock, tracer, onWaiting: deps.onWaiting },
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     closers.add(() => metadata.close());
@@ -90,7 +90,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
       report: (level, message, details) => logger[level](details, message),
     });
     closers.add(() => store.close());
-    parts.monitor?.add(check);
+    deps.monitor?.add(check);
     return {
       store,
       metadata: { ...metadata, close: () => closers.close() },
@@ -103,7 +103,7 @@ export async function openBucket(parts: OpenBucketParts): Promise<OpenedBucket> 
 }
 
 /** `invalid_argument` for what a store of this kind cannot do. */
-function refuseUnfit({ workers }: OpenStoresParts['config']): void {
+function refuseUnfit({ workers }: OpenStoresDeps['config']): void {
   if (workers > 0) {
     throw new CairnError('invalid_argument', 'with --store, one thread does everything: leave out --workers');
   }

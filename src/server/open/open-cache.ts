@@ -24,7 +24,7 @@ export interface Cache {
   close(): Promise<void>;
 }
 
-export interface CacheParts {
+export interface CacheDeps {
   readonly config: ServerConfig;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
@@ -32,7 +32,7 @@ export interface CacheParts {
 }
 
 /** Undefined for a store that keeps everything, as one that the caller has handed in does. */
-export function openCache({ config, logger, clock, random }: CacheParts): Cache | undefined {
+export function openCache({ config, logger, clock, random }: CacheDeps): Cache | undefined {
   const { cache, data, store, bucket, meta } = config;
   if (cache === undefined || store !== undefined) return undefined;
   const { keepSeconds, bytesMax } = cache;

@@ -21,12 +21,12 @@ import type { createLogger } from '../config/logger.js';
 import { readPem } from '../config/read-pem.js';
 import { checkEtcdPrefix } from './check-etcd-prefix.js';
 import { warnIfOpen } from './private-directory.js';
-import { type RaftThread, type RaftThreadParts, startRaftThread } from './raft-thread.js';
+import { type RaftThread, type RaftThreadDeps, startRaftThread } from './raft-thread.js';
 import { tracedKv } from './traced-engines.js';
 
 type Logger = ReturnType<typeof createLogger>;
 
-export interface MetadataParts {
+export interface MetadataDeps {
   readonly config: Pick<ServerConfig, 'data' | 'store' | 'nodeId' | 'role' | 'meta' | 'raft' | 'etcd' | 'etcdPrefix'>;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -47,13 +47,13 @@ export interface OpenedMetadata {
 }
 
 /** This process must hold the lock of the data directory. */
-export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata> {
-  const { config, logger, clock, tracer, makeRoom, setReadOnly = () => {} } = parts;
+export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> {
+  const { config, logger, clock, tracer, makeRoom, setReadOnly = () => {} } = deps;
   if (config.meta === 'etcd') {
     // The operators of etcd decide how its history is compacted, since other programs may use it.
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
     try {
-      await checkEtcdPrefix(kv, parts);
+      await checkEtcdPrefix(kv, deps);
       await refuseForgetting(config, kv);
     } catch (error) {
       await kv.close();
@@ -77,7 +77,7 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
           {
             onFailed: (failure) =>
               failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage'),
-            onWaiting: parts.onWaiting,
+            onWaiting: deps.onWaiting,
           },
         )
       : await openLocal(config, { clock, makeRoom, onTrouble });
@@ -96,7 +96,7 @@ export async function openMetadata(parts: MetadataParts): Promise<OpenedMetadata
 
 /** With a store that the caller has handed in, the metadata is kept in memory alone. */
 async function openLocal(
-  { data, store, nodeId, role }: MetadataParts['config'],
+  { data, store, nodeId, role }: MetadataDeps['config'],
   level: LevelDbOptions,
 ): Promise<Omit<OpenedMetadata, 'close'>> {
   if (role === 'data') {
@@ -129,7 +129,7 @@ async function hasLocal(data: string): Promise<boolean> {
 }
 
 /** Throws `failed_precondition` if this machine has metadata and etcd has none: all names would seem to be lost. */
-async function refuseForgetting({ data, store }: MetadataParts['config'], kv: KvStore): Promise<void> {
+async function refuseForgetting({ data, store }: MetadataDeps['config'], kv: KvStore): Promise<void> {
   if (store !== undefined || !(await hasLocal(data))) return;
   if ((await kv.range(prefixRange(textKey('')), { limit: 1 })).items.length > 0) return;
   throw new CairnError(
@@ -140,10 +140,10 @@ async function refuseForgetting({ data, store }: MetadataParts['config'], kv: Kv
 }
 
 async function openGroup(
-  { data, nodeId, role, raft }: MetadataParts['config'],
+  { data, nodeId, role, raft }: MetadataDeps['config'],
   logger: Logger,
-  level: Pick<MetadataParts, 'clock' | 'makeRoom'>,
-  listeners: Pick<RaftThreadParts, 'onFailed' | 'onWaiting'>,
+  level: Pick<MetadataDeps, 'clock' | 'makeRoom'>,
+  listeners: Pick<RaftThreadDeps, 'onFailed' | 'onWaiting'>,
 ): Promise<RaftThread> {
   const { listen, founders, join: addresses, tls } = raft;
   const self = founders.find(({ name }) => name === nodeId);

@@ -14,18 +14,18 @@ import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../store/cas/rows/late-index.js';
 import type { KnownMetadataPlace } from '../../store/gc/known-metadata.js';
 import type { ServerConfig } from '../config/config.js';
-import { type DataDirectoryParts, openDataDirectory } from './data-directory.js';
+import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { trackProgress } from './metadata-progress.js';
-import { type MetadataParts, type OpenedMetadata, openMetadata } from './open-metadata.js';
+import { type MetadataDeps, type OpenedMetadata, openMetadata } from './open-metadata.js';
 import { refuseUnfinishedRestore } from './unfinished-restore.js';
 
-export interface OpenStoresParts extends Pick<DataDirectoryParts, 'logger' | 'clock' | 'random' | 'fs'> {
+export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'clock' | 'random' | 'fs'> {
   readonly config: ServerConfig;
   readonly tracer?: Tracer | undefined;
   readonly quota?: Quota | undefined;
   /** Told why a part takes no writes, and without a reason when it takes them again. */
   setReadOnly(part: string, reason: ErrorCode | undefined, message?: string): void;
-  readonly onWaiting?: MetadataParts['onWaiting'];
+  readonly onWaiting?: MetadataDeps['onWaiting'];
 }
 
 export interface OpenedStores {
@@ -36,10 +36,10 @@ export interface OpenedStores {
 }
 
 /** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
-export async function openServedStores(parts: OpenStoresParts): Promise<OpenedStores> {
-  const { config, logger } = parts;
+export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
+  const { config, logger } = deps;
   if (config.store === undefined) await refuseUnfinishedRestore(config.data);
-  const opened = await openStores(parts);
+  const opened = await openStores(deps);
   if (config.store !== undefined) return opened;
   const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');
   try {
@@ -50,21 +50,21 @@ export async function openServedStores(parts: OpenStoresParts): Promise<OpenedSt
   }
 }
 
-export async function openStores(parts: OpenStoresParts): Promise<OpenedStores> {
+export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
   let isOpen = false;
-  const opened = await open(parts).catch((err) => {
+  const opened = await open(deps).catch((err) => {
     if (errorCode(err) !== 'no_space') throw err;
-    parts.logger.warn({ err }, 'the disk is full: starting without the index, which is made anew when there is room');
+    deps.logger.warn({ err }, 'the disk is full: starting without the index, which is made anew when there is room');
     // Until there is room enough for the index, the room that is left is for deletions.
-    const hasRoom = async () => (await diskSpaceOf(parts.config.data)).freeBytes >= limits.levelOpeningBytes;
-    return open(parts, (home) => lateIndexHome(home, async () => isOpen && hasRoom()));
+    const hasRoom = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
+    return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasRoom()));
   });
   isOpen = true;
   return opened;
 }
 
-async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
-  const { config, logger, clock, random, tracer, quota, fs, setReadOnly } = parts;
+async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
+  const { config, logger, clock, random, tracer, quota, fs, setReadOnly } = deps;
   const store =
     config.store ??
     (await openDataDirectory({
@@ -74,7 +74,7 @@ async function open(parts: OpenStoresParts, adaptIndex?: (home: IndexHome) => In
     }));
   try {
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer, onWaiting: parts.onWaiting },
+      ...{ config, logger, clock, tracer, onWaiting: deps.onWaiting },
       makeRoom: store instanceof LocalStore ? () => store.makeRoom() : undefined,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });

@@ -11,7 +11,7 @@ import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { version } from '../version.js';
 
-export interface TracingParts {
+export interface TracingDeps {
   readonly config: Pick<ServerConfig, 'openTelemetry' | 'nodeId'>;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'info' | 'warn'>;
   readonly clock: Clock;
@@ -25,7 +25,7 @@ export interface Tracing {
 }
 
 /** Undefined where no traces are wanted. The variables are those of a whole machine, so a server starts whatever they say. */
-export async function openTracing({ config, logger, clock, random }: TracingParts): Promise<Tracing | undefined> {
+export async function openTracing({ config, logger, clock, random }: TracingDeps): Promise<Tracing | undefined> {
   if (!Object.keys(config.openTelemetry).some((name) => name.endsWith('_ENDPOINT'))) return undefined;
   const { readTraceSettings } = await import('../../lib/trace/trace-settings.js');
   let settings: TraceSettings | undefined;

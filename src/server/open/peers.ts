@@ -11,7 +11,7 @@ import { openPeerTransport, type PeerTransportOptions } from '../../client/peer-
 import { RemoteStore } from '../../client/remote-store.js';
 import { AgentClient } from '../../client/services/agent-client.js';
 
-export interface PeersParts extends PeerTransportOptions {
+export interface PeersDeps extends PeerTransportOptions {
   readonly clock: Clock;
   /** The URL of a node's ordinary port; undefined for a node that is not known. */
   urlOf(nodeId: string): string | undefined;
@@ -25,17 +25,17 @@ interface Peer {
 }
 
 export class Peers {
-  readonly #parts: PeersParts;
+  readonly #deps: PeersDeps;
   /** By URL. */
   readonly #peers = new Map<string, Peer>();
 
-  constructor(parts: PeersParts) {
-    this.#parts = parts;
+  constructor(deps: PeersDeps) {
+    this.#deps = deps;
   }
 
   /** The node's own blobs. Calls fail within seconds when it does not answer. `unavailable` for a node that is not known. */
   storeOf(nodeId: string): RemoteStore {
-    const url = this.#parts.urlOf(nodeId);
+    const url = this.#deps.urlOf(nodeId);
     if (url === undefined) throw new CairnError('unavailable', `nobody knows where the node ${nodeId} is`);
     return this.#peerAt(url).store;
   }
@@ -61,8 +61,8 @@ export class Peers {
   #peerAt(url: string): Peer {
     let peer = this.#peers.get(url);
     if (peer === undefined) {
-      const { clock, durability } = this.#parts;
-      const transport = openPeerTransport(url, this.#parts);
+      const { clock, durability } = this.#deps;
+      const transport = openPeerTransport(url, this.#deps);
       peer = { transport, store: new PeerStore(transport, { clock, durability }) };
       this.#peers.set(url, peer);
     }
@@ -75,7 +75,7 @@ class PeerStore extends RemoteStore {
   readonly #transport: ClientTransport;
   readonly #durability: Durability;
 
-  constructor(transport: ClientTransport, { clock, durability }: Pick<PeersParts, 'clock' | 'durability'>) {
+  constructor(transport: ClientTransport, { clock, durability }: Pick<PeersDeps, 'clock' | 'durability'>) {
     super({ client: new CairnClient(transport, clock), durability });
     this.#transport = transport;
     this.#durability = durability;

@@ -21,7 +21,7 @@ interface RaftFailure {
   readonly message: string;
 }
 
-export interface RaftThreadParts {
+export interface RaftThreadDeps {
   readonly data: RaftWorkerData;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'info' | 'warn' | 'fatal'>;
   /** Frees some space on the disk of the data directory, for writes that cannot wait. */
@@ -42,7 +42,7 @@ export async function startRaftThread({
   onFailed,
   onWaiting,
   script,
-}: RaftThreadParts): Promise<RaftThread> {
+}: RaftThreadDeps): Promise<RaftThread> {
   const worker = new Worker(script ?? new URL('raft-worker.js', import.meta.url), { workerData: data });
   let hasFailed = false;
   const fail = (failure?: RaftFailure) => {

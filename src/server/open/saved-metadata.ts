@@ -26,7 +26,7 @@ export async function refuseBackups(objects: Pick<ObjectStore, 'list'>): Promise
   }
 }
 
-export interface SavedMetadataParts {
+export interface SavedMetadataDeps {
   readonly objects: ObjectStore;
   readonly db: RowDb;
   /** Has room for a copy of the metadata. */
@@ -36,16 +36,16 @@ export interface SavedMetadataParts {
 export class SavedMetadata {
   /** The bucket for whoever uses it by this metadata. Closing it does nothing. */
   readonly objects: ObjectStore;
-  readonly #parts: SavedMetadataParts;
+  readonly #deps: SavedMetadataDeps;
   readonly #turns = new Places(1);
   /** Names that this process knows of, also of those that may appear after their `put` has failed. */
   readonly #known = new Set<string>();
   #released: string[] = [];
   #number = 0;
 
-  constructor(parts: SavedMetadataParts) {
-    const { objects } = parts;
-    this.#parts = parts;
+  constructor(deps: SavedMetadataDeps) {
+    const { objects } = deps;
+    this.#deps = deps;
     this.objects = {
       put: (...call) => objects.put(...call),
       putLarge: (...call) => objects.putLarge(...call),
@@ -63,7 +63,7 @@ export class SavedMetadata {
 
   /** Fills the empty database with what was saved last. False if there is none. */
   async load(): Promise<boolean> {
-    const { objects, db, directory } = this.#parts;
+    const { objects, db, directory } = this.#deps;
     let newest: { readonly name: string; readonly sizeBytes: number } | undefined;
     for await (const object of objects.list(folder)) {
       this.#known.add(object.name);
@@ -94,7 +94,7 @@ export class SavedMetadata {
   }
 
   async #save(): Promise<void> {
-    const { objects, db, directory } = this.#parts;
+    const { objects, db, directory } = this.#deps;
     const earlier: string[] = [];
     for await (const { name } of objects.list(folder)) earlier.push(name);
     if (!earlier.every((name) => this.#known.has(name))) {

@@ -6,7 +6,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
 import type { StoredFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
-import { type FoundVersion, type OpenFileParts, openFile } from '../../names/file/open-file.js';
+import { type FoundVersion, type OpenFileDeps, openFile } from '../../names/file/open-file.js';
 import type { Handlers, ThreadLink } from './channel.js';
 import { ownHash } from './local-replica-proxy.js';
 
@@ -41,7 +41,7 @@ export function fileHandlers(files: SharedFiles): Handlers {
 /** `upload` is for short files alone, since it gathers all bytes, and takes no condition. */
 export function linkedFiles(
   owner: ThreadLink,
-  parts: Pick<OpenFileParts, 'store' | 'budget' | 'clock'>,
+  deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
 ): Pick<FileService, 'open' | 'upload'> {
   const hold = (root: BlobHash) => {
     const end = new AbortController();
@@ -51,7 +51,7 @@ export function linkedFiles(
   };
   return {
     open: async (fileId, { version } = {}) =>
-      openFile(await owner.ask<FoundVersion>('findFile', { fileId, version }), { ...parts, hold }),
+      openFile(await owner.ask<FoundVersion>('findFile', { fileId, version }), { ...deps, hold }),
     async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
       assert(when === undefined, 'conditions are checked where the names are');
       const bytes = new Uint8Array(source instanceof Uint8Array ? source : await buffer(source));

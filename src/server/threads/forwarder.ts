@@ -29,7 +29,7 @@ import { openTunnel } from './forwarding-sockets.js';
  */
 const hopByHop = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade', 'trailer', anonymousHeader]);
 
-export interface ForwarderParts {
+export interface ForwarderDeps {
   /** The owner's end of the tunnel. */
   readonly path: string;
   readonly clock: Clock;
@@ -43,12 +43,12 @@ export interface ForwarderParts {
 }
 
 export class Forwarder {
-  readonly #parts: ForwarderParts;
+  readonly #deps: ForwarderDeps;
   readonly #sessions = new WeakMap<Socket, ClientHttp2Session>();
   readonly #agents = new WeakMap<Socket, Agent>();
 
-  constructor(parts: ForwarderParts) {
-    this.#parts = parts;
+  constructor(deps: ForwarderDeps) {
+    this.#deps = deps;
   }
 
   /** Forwards a request that has not been answered yet. */
@@ -66,7 +66,7 @@ export class Forwarder {
       if (request.complete) return;
       if (onward !== undefined) request.unpipe(onward);
       onward?.destroy();
-      lingerOver(request, response.statusCode, this.#parts.clock);
+      lingerOver(request, response.statusCode, this.#deps.clock);
     });
     if (onward !== undefined) request.pipe(onward);
   }
@@ -83,7 +83,7 @@ export class Forwarder {
     onward.on('error', () => {});
     onward.on(
       'response',
-      contained(this.#parts.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
+      contained(this.#deps.logger, response, ({ ':status': status, [anonymousHeader]: mark, ...headers }, flags) => {
         if (mark !== undefined) this.#countAnonymous(request, response);
         response.writeHead(status ?? 500, headers);
         if ((flags & constants.NGHTTP2_FLAG_END_STREAM) !== 0) response.end();
@@ -95,7 +95,7 @@ export class Forwarder {
     );
     onward.on(
       'trailers',
-      contained(this.#parts.logger, response, (trailers) => response.addTrailers(trailers)),
+      contained(this.#deps.logger, response, (trailers) => response.addTrailers(trailers)),
     );
     onward.on('continue', () => response.writeContinue());
     forwardEnd(onward, response);
@@ -106,14 +106,14 @@ export class Forwarder {
   }
 
   #countAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
-    this.#parts.anonymous.enterUntilClosed(connectionOf(socket).address, response);
+    this.#deps.anonymous.enterUntilClosed(connectionOf(socket).address, response);
   }
 
   #sessionFor(client: Socket): ClientHttp2Session {
     const known = this.#sessions.get(client);
     if (known !== undefined && !known.destroyed && !known.closed) return known;
     const session = connect('http://owner', {
-      createConnection: () => openTunnel(this.#parts.path, client),
+      createConnection: () => openTunnel(this.#deps.path, client),
       settings: {
         enablePush: false,
         initialWindowSize: limits.wideStreamWindowBytes,
@@ -142,7 +142,7 @@ export class Forwarder {
     onward.on('continue', () => response.writeContinue());
     onward.on(
       'response',
-      contained(this.#parts.logger, response, (answer: IncomingMessage) => {
+      contained(this.#deps.logger, response, (answer: IncomingMessage) => {
         if (anonymousHeader in answer.headers) this.#countAnonymous(request, response);
         answerFrom(answer, response);
       }),
@@ -158,10 +158,10 @@ export class Forwarder {
   #agentFor(client: Socket): Agent {
     let agent = this.#agents.get(client);
     if (agent === undefined) {
-      const timeout = this.#parts.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
+      const timeout = this.#deps.idleMilliseconds ?? limits.idleConnectionMillisecondsMax / 2;
       const made = new Agent({ keepAlive: true, maxSockets: 1, timeout });
       // The agent makes its connections by this method, which its types do not declare.
-      Object.assign(made, { createConnection: () => openTunnel(this.#parts.path, client) });
+      Object.assign(made, { createConnection: () => openTunnel(this.#deps.path, client) });
       client.once('close', () => made.destroy());
       this.#agents.set(client, made);
       agent = made;
@@ -171,7 +171,7 @@ export class Forwarder {
 
   /** Forwards a connection as it is. */
   connection(client: Socket): { run(): Promise<void>; drain(): void } {
-    const onward = openTunnel(this.#parts.path, client);
+    const onward = openTunnel(this.#deps.path, client);
     return {
       run: () =>
         new Promise((resolve) => {

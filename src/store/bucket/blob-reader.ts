@@ -88,7 +88,7 @@ function expectHash(found: BlobHash, hash: BlobHash): void {
   if (!hashesEqual(found, hash)) throw new CairnError('corrupt', `the record of ${formatHash(hash)} is another blob's`);
 }
 
-export interface BucketHandleParts {
+export interface BucketHandleDeps {
   readonly place: OpenPlace;
   readonly cache: Pick<ObjectCache, 'forget'>;
   /** Called once, when the handle is closed. */
@@ -100,16 +100,16 @@ export interface BucketHandleParts {
 export class BucketHandle implements BlobHandle {
   readonly digest: Digest;
   readonly localPath = undefined;
-  readonly #parts: BucketHandleParts;
+  readonly #deps: BucketHandleDeps;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: BucketHandleParts) {
-    this.#parts = parts;
-    this.digest = parts.place.digest;
+  constructor(deps: BucketHandleDeps) {
+    this.#deps = deps;
+    this.digest = deps.place.digest;
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    const { place, cache, damaged } = this.#parts;
+    const { place, cache, damaged } = this.#deps;
     const { start, end } = range;
     assert(this.#closing === undefined, 'a closed blob is not read');
     assert(start >= 0 && start <= end && end <= this.digest.size, 'a read lies inside its blob');
@@ -130,8 +130,8 @@ export class BucketHandle implements BlobHandle {
 
   close(): Promise<void> {
     if (this.#closing === undefined) {
-      this.#parts.release();
-      this.#closing = this.#parts.place.close();
+      this.#deps.release();
+      this.#closing = this.#deps.place.close();
     }
     return this.#closing;
   }

@@ -27,11 +27,11 @@ import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { CacheReads } from './cache/object-cache.js';
 import type { CondemnedBlobs } from './delete/deletions.js';
 import { type Difference, noDifference } from './format/commit-log-rows.js';
-import { type CheckOptions, LiveSession, type LiveSessionParts } from './live-session.js';
+import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-session.js';
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 
-export interface BucketStoreParts extends Omit<LiveSessionParts, 'onNoted'> {
+export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onNoted'> {
   /** Releases what the store stands on, after the last session. */
   readonly shutDown: () => Promise<void>;
 }
@@ -39,29 +39,29 @@ export interface BucketStoreParts extends Omit<LiveSessionParts, 'onNoted'> {
 export class BucketStore implements BlobStore {
   /** They stay when the blobs are gone that they lead to. */
   readonly notes: ListedNotes;
-  readonly #parts: BucketStoreParts;
+  readonly #deps: BucketStoreDeps;
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when this node answers questions. */
   #session: Promise<LiveSession>;
   #current: LiveSession | undefined;
   #closing: Promise<void> | undefined;
 
-  private constructor(parts: BucketStoreParts) {
-    this.#parts = parts;
+  private constructor(deps: BucketStoreDeps) {
+    this.#deps = deps;
     this.notes = this.#shareNotes();
     this.#session = this.#begin();
   }
 
   /** Fails with `unavailable` when it takes too long to join the others. */
-  static async open(parts: BucketStoreParts): Promise<BucketStore> {
-    const store = new BucketStore(parts);
+  static async open(deps: BucketStoreDeps): Promise<BucketStore> {
+    const store = new BucketStore(deps);
     await store.#session;
     return store;
   }
 
   /** Whoever starts just when the metadata loses a member need not start again. */
   async #begin(): Promise<LiveSession> {
-    const { clock, random, report } = this.#parts;
+    const { clock, random, report } = this.#deps;
     const end = clock.monotonic() + limits.bucketPatienceMilliseconds;
     for (let failures = 0; ; failures++) {
       try {
@@ -79,7 +79,7 @@ export class BucketStore implements BlobStore {
     let session: LiveSession | undefined;
     let isOver = false;
     const onNoted = (note: Digest) => this.notes.onWritten(note);
-    session = await LiveSession.open({ ...this.#parts, onNoted }, () => {
+    session = await LiveSession.open({ ...this.#deps, onNoted }, () => {
       isOver = true;
       if (session !== undefined && this.#current === session) this.#joinAnew(session);
     });
@@ -100,7 +100,7 @@ export class BucketStore implements BlobStore {
   }
 
   async #rejoin(before: LiveSession): Promise<LiveSession> {
-    const { clock, report } = this.#parts;
+    const { clock, report } = this.#deps;
     await before.close().catch((err: unknown) => report('warn', 'a session of this node did not end well', { err }));
     for (;;) {
       if (this.#closing !== undefined) throw closed();
@@ -133,7 +133,7 @@ export class BucketStore implements BlobStore {
 
   /** Fails with `unavailable` when it takes too long to join the others. */
   async #joined(): Promise<LiveSession> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const patience = new AbortController();
     const late = sleep(clock, limits.bucketPatienceMilliseconds, patience.signal).then(() => {
       throw new CairnError('unavailable', 'this node has not joined the others yet: try again');
@@ -238,7 +238,7 @@ export class BucketStore implements BlobStore {
 
   /** How often the cache on the disk had what was read. */
   get cacheReads(): CacheReads {
-    return this.#parts.cache.reads;
+    return this.#deps.cache.reads;
   }
 
   /** The metadata is known to have forgotten something. */
@@ -291,7 +291,7 @@ export class BucketStore implements BlobStore {
     await Promise.allSettled([...this.#calls]);
     const session = await this.#session.catch(() => undefined);
     await session?.close();
-    await this.#parts.shutDown();
+    await this.#deps.shutDown();
   }
 }
 

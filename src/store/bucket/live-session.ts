@@ -50,14 +50,14 @@ import type { KnownRows, SavedRows } from './log/saved-rows.js';
 import { OwnChanges } from './log/session-changes.js';
 import { type Inventory, takeInventory } from './maintenance/inventory.js';
 import { LostObjects } from './maintenance/lost-objects.js';
-import { ObjectScrubber, type ObjectScrubberParts } from './maintenance/object-scrubber.js';
+import { ObjectScrubber, type ObjectScrubberDeps } from './maintenance/object-scrubber.js';
 import { Leftovers } from './maintenance/orphans.js';
 import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
 import { SessionNotes } from './session-key-records.js';
 import { SessionStore } from './session-store.js';
 
-export interface LiveSessionParts {
+export interface LiveSessionDeps {
   readonly kv: KvStore;
   readonly objects: ObjectStore;
   readonly cache: ObjectCache;
@@ -96,7 +96,7 @@ export class LiveSession {
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
   readonly fence: GenerationFence;
-  readonly #parts: LiveSessionParts;
+  readonly #deps: LiveSessionDeps;
   readonly #id: string;
   readonly #index: IndexDb;
   readonly #rows: ObjectRows;
@@ -105,7 +105,7 @@ export class LiveSession {
   readonly #changes: OwnChanges;
   readonly #writer: CommitWriter;
   readonly #scrubber: ObjectScrubber;
-  readonly #scrubbed: Omit<ObjectScrubberParts, 'damaged' | 'storeAgain'>;
+  readonly #scrubbed: Omit<ObjectScrubberDeps, 'damaged' | 'storeAgain'>;
   readonly #stopping = new AbortController();
   readonly #garbage: Garbage;
   readonly #packer: Packer;
@@ -114,9 +114,9 @@ export class LiveSession {
   readonly #inline: InlineObjects;
   #upkeep: Promise<unknown> | undefined;
 
-  private constructor(parts: LiveSessionParts, id: string, begunAt: number, known: KnownRows, onOver: () => void) {
-    const { kv, objects, cache, clock, random, report } = parts;
-    this.#parts = parts;
+  private constructor(deps: LiveSessionDeps, id: string, begunAt: number, known: KnownRows, onOver: () => void) {
+    const { kv, objects, cache, clock, random, report } = deps;
+    this.#deps = deps;
     this.#id = id;
     const { memory, index, usage, objects: knownObjects, revision } = known;
     this.#index = index;
@@ -139,13 +139,13 @@ export class LiveSession {
     };
     const notesCommits = new CommitQueue();
     const onNoted = (noted: Digest) => {
-      parts.onNoted(noted);
+      deps.onNoted(noted);
       notesCommits.announce(noted);
     };
     this.#rows = new ObjectRows(catalog, { onStored, onNoted }, { objects: knownObjects, revision });
     this.#order = new SharedOrder({
       ...{ kv, objects, clock, random, rows: this.#rows, session: id, onOver: over },
-      onEnded: (session) => void (parts.use && session !== id && inheritUse(parts.use, objects, session)),
+      onEnded: (session) => void (deps.use && session !== id && inheritUse(deps.use, objects, session)),
       onRemoval: (removal) => void removals.consent(removal),
       onTrouble: (err) => report('warn', 'this node cannot follow the others at present', { err }),
     });
@@ -161,7 +161,7 @@ export class LiveSession {
       signal: this.#stopping.signal,
       commitsCount: () => this.#writer.count,
       compareObjects: () => this.#lost.check(),
-      isOff: parts.isMetadataInBucket === true,
+      isOff: deps.isMetadataInBucket === true,
     });
     this.fence = fence;
     const inline = new InlineObjects({ kv, objects, rows: this.#rows });
@@ -169,8 +169,8 @@ export class LiveSession {
     const writer = new CommitWriter({ objects, inline, cache, order: this.#order, changes, clock, session: id });
     const isStoring = (hash: BlobHash) => this.store.isStoring(hash);
     const removals = new Removals({
-      ...{ order: this.#order, changes, writer, session: id, isStoring, findHeld: parts.findHeld },
-      findUsed: (blobs, seconds) => (parts.use === undefined ? blobs : parts.use.findUsed(blobs, seconds)),
+      ...{ order: this.#order, changes, writer, session: id, isStoring, findHeld: deps.findHeld },
+      findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
     this.#garbage = new Garbage({ kv, objects, order: this.#order, fence });
     this.deletions = new Deletions({
@@ -178,7 +178,7 @@ export class LiveSession {
       ownObjectOf: (hash) => findOwnObject(cache, this.#rows, hash),
     });
     this.store = new SessionStore({
-      ...{ session: id, objects, cache, temporary: parts.temporary, order: this.#order, rows: this.#rows },
+      ...{ session: id, objects, cache, temporary: deps.temporary, order: this.#order, rows: this.#rows },
       ...{
         heartbeat: this.#heartbeat,
         writer,
@@ -191,7 +191,7 @@ export class LiveSession {
       },
       fence,
       onLost: () => this.#onLost(),
-      want: (hash) => parts.use?.want(hash),
+      want: (hash) => deps.use?.want(hash),
     });
     this.notes = new SessionNotes({
       ...{ order: this.#order, rows: this.#rows, store: this.store, writer, commits: notesCommits },
@@ -211,7 +211,7 @@ export class LiveSession {
       ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, store: this.store },
       deletions: this.deletions,
     });
-    const { remarksMin = limits.bucketRemarksCountMin } = parts;
+    const { remarksMin = limits.bucketRemarksCountMin } = deps;
     this.#packer = new Packer({
       kv,
       objects,
@@ -227,7 +227,7 @@ export class LiveSession {
 
   /** Never rejects. */
   async #onLost(): Promise<void> {
-    const { clock, report } = this.#parts;
+    const { clock, report } = this.#deps;
     const done = new AbortController();
     const checking = this.#lost
       .check()
@@ -238,7 +238,7 @@ export class LiveSession {
 
   /** Reads all blobs again. Tells all nodes since when they are known to be whole. */
   async scrub(options: ScrubOptions): Promise<Scrubbed> {
-    const { kv, clock } = this.#parts;
+    const { kv, clock } = this.#deps;
     this.fence.refuseSuperseded();
     const began = clock.now();
     const scrubbed = await this.#scrubber.scrub(options);
@@ -254,7 +254,7 @@ export class LiveSession {
 
   /** What only the bucket has, or only the metadata. */
   takeInventory(): Promise<Inventory> {
-    const { kv, objects } = this.#parts;
+    const { kv, objects } = this.#deps;
     return takeInventory({ kv, objects, order: this.#order, rows: this.#rows });
   }
 
@@ -297,14 +297,14 @@ export class LiveSession {
   }
 
   /** Resolves when the session answers questions. `onOver` is called once when it cannot go on; it must be closed all the same. */
-  static async open(parts: LiveSessionParts, onOver: () => void): Promise<LiveSession> {
-    const { kv, clock, random } = parts;
+  static async open(deps: LiveSessionDeps, onOver: () => void): Promise<LiveSession> {
+    const { kv, clock, random } = deps;
     const id = uniqueName(random).slice(0, 16);
     const begunAt = clock.monotonic();
     const { succeeded } = await kv.txn({
       compares: [present(storeIdKey)],
       success: [
-        { kind: 'put', key: sessionKey(id), value: rowOf('loading', parts) },
+        { kind: 'put', key: sessionKey(id), value: rowOf('loading', deps) },
         { kind: 'put', key: beatKey(id), value: encodeNumber(0) },
         { kind: 'put', key: lastChangeKey(id), value: encodeNumber(0) },
       ],
@@ -315,7 +315,7 @@ export class LiveSession {
         'the metadata does not know the bucket any more: see `cairn rebuild`',
       );
     }
-    const session = new LiveSession(parts, id, begunAt, await startingRows(parts), onOver);
+    const session = new LiveSession(deps, id, begunAt, await startingRows(deps), onOver);
     try {
       await session.#begin();
       return session;
@@ -328,23 +328,23 @@ export class LiveSession {
   async #begin(): Promise<void> {
     this.#heartbeat.start();
     await this.#order.load();
-    this.#parts.use?.begin(this.#order.servers.length > 0);
+    this.#deps.use?.begin(this.#order.servers.length > 0);
     this.#order.follow();
     await this.fence.open();
     await this.#changes.make({
       success: [
-        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.#parts) },
+        { kind: 'put', key: sessionKey(this.#id), value: rowOf('ready', this.#deps) },
         { kind: 'put', key: rosterKey, value: textKey(this.#id) },
         { kind: 'put', key: headKey, value: textKey(this.#id) },
       ],
     });
     await this.#order.until(() => this.#order.ready.includes(this.#id));
-    this.#upkeep = Promise.all([this.#keepUp(), this.#parts.isGuest || this.fence.run()]);
+    this.#upkeep = Promise.all([this.#keepUp(), this.#deps.isGuest || this.fence.run()]);
   }
 
   /** Does what has to be done now and then, one thing after the other. Never rejects. */
   async #keepUp(): Promise<void> {
-    const { clock, report, maintenanceIntervalMilliseconds } = this.#parts;
+    const { clock, report, maintenanceIntervalMilliseconds } = this.#deps;
     const { signal } = this.#stopping;
     const { catalog } = this.#rows;
     let sweepAt = clock.monotonic() + limits.bucketFirstSweepMilliseconds;
@@ -399,7 +399,7 @@ export class LiveSession {
 
   /** Resolves when the bucket has no bytes any more of the blobs that were deleted before the call. For a session that is current. */
   async purge(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     await this.#order.catchUp();
     const left = await this.#packer.purge();
     await this.#sweep();
@@ -434,7 +434,7 @@ export class LiveSession {
   }
 
   async #saveRows(): Promise<void> {
-    const { savedRows, report } = this.#parts;
+    const { savedRows, report } = this.#deps;
     const objects = [...this.#rows.objects()];
     const manifest = { revision: this.#order.applied, session: this.#id, change: this.#changes.next, objects };
     await savedRows
@@ -454,13 +454,13 @@ export class LiveSession {
 
   /** See `BlobUse`. */
   async #leaveUse(): Promise<void> {
-    const left = this.#order.servers.length > 1 ? this.#parts.use?.leave() : undefined;
+    const left = this.#order.servers.length > 1 ? this.#deps.use?.leave() : undefined;
     if (left !== undefined) await this.#putLast(leftUseName(this.#id), left, limits.bucketLeaseMilliseconds);
   }
 
   /** Does not hold up the end of the process for longer than that. */
   async #putLast(name: string, bytes: Uint8Array, milliseconds: number): Promise<void> {
-    const { objects, clock } = this.#parts;
+    const { objects, clock } = this.#deps;
     const patience = new AbortController();
     const stop = clock.after(milliseconds, () => patience.abort());
     await objects.put(name, [bytes], { signal: patience.signal }).catch(() => {});
@@ -468,12 +468,12 @@ export class LiveSession {
   }
 }
 
-function rowOf(state: SessionState, { nodeName: node, isGuest = false }: LiveSessionParts): Uint8Array {
+function rowOf(state: SessionState, { nodeName: node, isGuest = false }: LiveSessionDeps): Uint8Array {
   return encodeSession({ state, node, isGuest });
 }
 
 /** What is known from before, or nothing. */
-async function startingRows({ kv, index, savedRows, indexMemoryBytes, random }: LiveSessionParts): Promise<KnownRows> {
+async function startingRows({ kv, index, savedRows, indexMemoryBytes, random }: LiveSessionDeps): Promise<KnownRows> {
   const known = await savedRows.take(kv);
   if (known !== undefined) return known;
   await index.destroy();

@@ -3,12 +3,12 @@
 import { join } from 'node:path';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { TemporaryFiles } from '../cas/files/temporary-files.js';
-import { BucketStore, type BucketStoreParts } from './bucket-store.js';
+import { BucketStore, type BucketStoreDeps } from './bucket-store.js';
 import { ObjectCache } from './cache/object-cache.js';
 import { ensureStoreId } from './format/store-id.js';
 import { SavedRows } from './log/saved-rows.js';
 
-export interface BucketStoreOptions extends Omit<BucketStoreParts, 'cache' | 'temporary' | 'savedRows' | 'shutDown'> {
+export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'temporary' | 'savedRows' | 'shutDown'> {
   readonly fs: FileSystem;
   /** No other process may use it. */
   readonly directory: string;

@@ -14,7 +14,7 @@ import type { CommitWriter } from './log/commit-writer.js';
 import type { ObjectRows } from './log/object-rows.js';
 import type { SessionStore } from './session-store.js';
 
-export interface SessionNotesParts {
+export interface SessionNotesDeps {
   readonly order: Pick<SharedOrder, 'catchUp'>;
   readonly rows: ObjectRows;
   readonly store: Pick<SessionStore, 'openNote' | 'catchUp'>;
@@ -24,19 +24,19 @@ export interface SessionNotesParts {
 }
 
 export class SessionNotes implements NoteStore {
-  readonly #parts: SessionNotesParts;
+  readonly #deps: SessionNotesDeps;
   readonly #recent = new RecentNotes();
 
-  constructor(parts: SessionNotesParts) {
-    this.#parts = parts;
+  constructor(deps: SessionNotesDeps) {
+    this.#deps = deps;
   }
 
   get count(): number {
-    return this.#parts.rows.catalog.usage.notes;
+    return this.#deps.rows.catalog.usage.notes;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const { store, rows } = this.#parts;
+    const { store, rows } = this.#deps;
     const isThere = (key: BlobHash) => {
       const row = rows.catalog.find(key);
       return row?.note === true && !row.damaged;
@@ -52,7 +52,7 @@ export class SessionNotes implements NoteStore {
   }
 
   async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
-    const { rows, store } = this.#parts;
+    const { rows, store } = this.#deps;
     const row = rows.catalog.find(key)!;
     const known = this.#recent.get(key, row);
     if (known !== undefined) return known;
@@ -70,7 +70,7 @@ export class SessionNotes implements NoteStore {
   }
 
   async write(notes: readonly Note[]): Promise<void> {
-    const { writer, commits } = this.#parts;
+    const { writer, commits } = this.#deps;
     const append = async ({ key, bytes }: Note) => {
       assert(bytes.length <= limits.noteBytesMax, 'a note is short');
       await writer.waitForRoom();
@@ -93,11 +93,11 @@ export class SessionNotes implements NoteStore {
   }
 
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    return this.#parts.commits.announced(key, signal);
+    return this.#deps.commits.announced(key, signal);
   }
 
   async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]> {
-    const { order, rows } = this.#parts;
+    const { order, rows } = this.#deps;
     await order.catchUp();
     const listed = await rows.catalog.list({ after, limit, notesOnly: true });
     const bytes = await this.read(listed.map(({ hash }) => hash));

@@ -51,7 +51,7 @@ import type { ObjectRows } from './log/object-rows.js';
 import type { OpenReads } from './log/open-reads.js';
 import type { Concerned } from './log/pending-deletes.js';
 
-export interface SessionStoreParts {
+export interface SessionStoreDeps {
   readonly session: string;
   readonly objects: ObjectStore;
   readonly cache: ObjectCache;
@@ -74,20 +74,20 @@ export interface SessionStoreParts {
 }
 
 export class SessionStore implements Omit<BlobStore, 'close'> {
-  readonly #parts: SessionStoreParts;
+  readonly #deps: SessionStoreDeps;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
   readonly #committer: Committer;
   #lastObject = 0;
 
-  constructor(parts: SessionStoreParts) {
-    this.#parts = parts;
+  constructor(deps: SessionStoreDeps) {
+    this.#deps = deps;
     this.#committer = {
       // Temporary files need not outlive the process.
       durability: 'memory',
       commit: (spooled, options) => this.#commit(spooled, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => {
-        parts.want(digest.hash);
+        deps.want(digest.hash);
         return result(digest, true);
       },
     };
@@ -95,7 +95,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreCopies(1, options);
-    const { rows, heartbeat, fence } = this.#parts;
+    const { rows, heartbeat, fence } = this.#deps;
     const concerned: Concerned = options.kept || options.held ? 'others' : 'readers';
     if (concerned === 'others') fence.refuseSuperseded();
     if (!heartbeat.isValid && concerned === 'readers') await heartbeat.tryToRenew();
@@ -118,7 +118,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Like `SharedOrder.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
   async catchUp(): Promise<void> {
-    const { order, heartbeat } = this.#parts;
+    const { order, heartbeat } = this.#deps;
     if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
       throw new CairnError('unavailable', 'this node cannot reach the metadata');
     }
@@ -127,7 +127,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Undefined when no removal holds the blobs back. Then the look at their rows must follow in the same step. */
   #untilReleased(hashes: readonly BlobHash[], from: Concerned): Promise<void> | undefined {
-    const { order, removals } = this.#parts;
+    const { order, removals } = this.#deps;
     return order.leaving.holding(hashes, from).length === 0 ? undefined : removals.awaitRelease(hashes, from);
   }
 
@@ -141,7 +141,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #open(hash: BlobHash, note: BlobRow['note']): Promise<BlobHandle | undefined> {
-    const { order, rows } = this.#parts;
+    const { order, rows } = this.#deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
       const waiting = this.#untilReleased([hash], 'readers');
@@ -170,7 +170,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
-    const { cache, rows, reads } = this.#parts;
+    const { cache, rows, reads } = this.#deps;
     const object = rows.object(row.segment);
     if (object === undefined) throw new CairnError('corrupt', 'the object of a blob is not named any more');
     const release = reads.begin();
@@ -186,7 +186,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Has the copy count as missing, on all nodes. Returns the error for its reader. */
   async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
-    const { rows, order, writer, fence, onLost, report } = this.#parts;
+    const { rows, order, writer, fence, onLost, report } = this.#deps;
     const blob = formatHash(hash);
     const isThere = () => rows.isAt(hash, row);
     // If the others have taken this node for dead, they may have deleted what it reads.
@@ -210,7 +210,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     refuseMoreCopies(1, options);
     if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
-      return writeSource(this.#committer, this.#parts.temporary, source, options);
+      return writeSource(this.#committer, this.#deps.temporary, source, options);
     }
     if (options.signal?.aborted) throw new CairnError('canceled', 'canceled', { cause: options.signal.reason });
     return this.#commit({ kind: 'packed', digest: digestBlob(source), bytes: source }, options);
@@ -232,30 +232,30 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
-    const row = this.#parts.rows.catalog.find(hash);
-    const stopWaiting = this.#parts.commits.whenStored(hash, callback);
+    const row = this.#deps.rows.catalog.find(hash);
+    const stopWaiting = this.#deps.commits.whenStored(hash, callback);
     const isThere = row !== undefined && !isHidden(row, { kept: true });
-    const mayBeTold = this.#parts.heartbeat.isValid && this.#parts.order.leaving.holding([hash], 'others').length === 0;
-    if (isThere && mayBeTold && !this.#parts.fence.isSuperseded) callback(toDigest(hash, row.size));
+    const mayBeTold = this.#deps.heartbeat.isValid && this.#deps.order.leaving.holding([hash], 'others').length === 0;
+    if (isThere && mayBeTold && !this.#deps.fence.isSuperseded) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
   async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     try {
-      this.#parts.fence.refuseSuperseded();
+      this.#deps.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      const itemOf = () => this.#itemOf(spooled, part && this.#parts.rows.staysPart(digest.hash));
+      const itemOf = () => this.#itemOf(spooled, part && this.#deps.rows.staysPart(digest.hash));
       return result(digest, await this.#store(digest, part, itemOf));
     } finally {
-      await dropSpooled(this.#parts.temporary, spooled);
+      await dropSpooled(this.#deps.temporary, spooled);
     }
   }
 
   /** Returns whether the blob was there before. */
   async #store(digest: Digest, part: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
-    const { commits, rows, heartbeat, writer, cache, garbage, order } = this.#parts;
+    const { commits, rows, heartbeat, writer, cache, garbage, order } = this.#deps;
     const { hash } = digest;
     // After the last wait nothing happens until the blob counts as being stored.
     for (;;) {
@@ -264,7 +264,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         await waiting;
         continue;
       }
-      this.#parts.want(hash);
+      this.#deps.want(hash);
       const { catalog } = rows;
       if (!(part ? catalog.hasWhole(hash) : catalog.hasKept(hash))) break;
       if (heartbeat.isValid) return true;
@@ -285,13 +285,13 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
 
   /** Undefined when nothing else happens to the blob, and there is room for it. Then whatever is done with it must begin in the same step. */
   #untilFree(hash: BlobHash): Promise<void> | undefined {
-    const { commits, writer } = this.#parts;
+    const { commits, writer } = this.#deps;
     return this.#untilReleased([hash], 'others') ?? commits.settled(hash) ?? writer.waitForRoom();
   }
 
   /** Appends what the item says of the blob, whatever was known of it. */
   async takeIn(hash: BlobHash, item: LogItem): Promise<void> {
-    const { commits, writer } = this.#parts;
+    const { commits, writer } = this.#deps;
     for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
     commits.tryBegin(hash);
     try {
@@ -314,7 +314,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       return { entry: { kind: 'packed', hash, size, part }, record: packedBlobRecord(hash, bytes, part) };
     }
     assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
-    const { session, objects } = this.#parts;
+    const { session, objects } = this.#deps;
     const object = ownObjectName(session, ++this.#lastObject, digest);
     await objects.putLarge(object, size, async function* (start, end) {
       for (let at = start; at < end; at += limits.readBytesMax) {
@@ -327,23 +327,23 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
-    return this.#parts.deletions.delete(hashes, options);
+    return this.#deps.deletions.delete(hashes, options);
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     assert(options.limit > 0, 'a list has room for something');
-    await this.#parts.order.catchUp();
-    return this.#parts.rows.catalog.list(options);
+    await this.#deps.order.catchUp();
+    return this.#deps.rows.catalog.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
-    const { blobs, bytes } = this.#parts.rows.catalog.usage;
+    const { blobs, bytes } = this.#deps.rows.catalog.usage;
     return { blobs, bytes };
   }
 
   /** Whether this node is storing the blob just now. */
   isStoring(hash: BlobHash): boolean {
-    return this.#parts.commits.settled(hash) !== undefined;
+    return this.#deps.commits.settled(hash) !== undefined;
   }
 }
 

@@ -5,26 +5,26 @@ import type { BlobHash } from '../../base/digest.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { Spared } from './exempt-blobs.js';
 import type { LargeFileName } from './files/large-files.js';
-import { closeForAll, dropFile, fileOf, type OldFilesParts } from './files/old-files.js';
+import { closeForAll, dropFile, fileOf, type OldFilesDeps } from './files/old-files.js';
 import { isEmptyBlob, isSameRow } from './files/open-blob.js';
 import { tombstoneRecord, tombstoneRecordBytes } from './rows/blob-records.js';
 import type { BlobRow } from './rows/blob-table.js';
 import type { Catalog } from './rows/catalog.js';
 import { CommitQueue } from './writes/commit-queue.js';
 
-export interface BlobDeletionsParts extends OldFilesParts {
+export interface BlobDeletionsDeps extends OldFilesDeps {
   readonly catalog: Catalog;
   readonly reserve: DiskReserve;
 }
 
 export class BlobDeletions {
-  readonly #parts: BlobDeletionsParts;
+  readonly #deps: BlobDeletionsDeps;
   readonly #commits: CommitQueue;
   readonly #deletes = new CommitQueue();
 
   /** `commits` are those of the same blobs and notes. */
-  constructor(parts: BlobDeletionsParts, commits: CommitQueue) {
-    this.#parts = parts;
+  constructor(deps: BlobDeletionsDeps, commits: CommitQueue) {
+    this.#deps = deps;
     this.#commits = commits;
   }
 
@@ -35,7 +35,7 @@ export class BlobDeletions {
 
   async #delete(hash: BlobHash, { spares, isHeld }: Spared): Promise<boolean> {
     if (isEmptyBlob(hash)) return false;
-    const { log, catalog } = this.#parts;
+    const { log, catalog } = this.#deps;
     await log.waitForRoom();
     const isAbsent = () => {
       const row = catalog.find(hash);
@@ -51,14 +51,14 @@ export class BlobDeletions {
 
   /** Returns false if there is nothing to delete any more: the blob is gone, or not one of those to be deleted by now. */
   async #deletePresent(hash: BlobHash, isAbsent: () => boolean, isHeld: Spared['isHeld']): Promise<boolean> {
-    const { catalog, files, reserve } = this.#parts;
+    const { catalog, files, reserve } = this.#deps;
     let row: BlobRow;
     let name: LargeFileName | undefined;
     do {
       await this.#settle(hash);
       if (isAbsent()) return false;
       row = catalog.find(hash)!;
-      if (row.large) name = await fileOf(this.#parts, hash, row);
+      if (row.large) name = await fileOf(this.#deps, hash, row);
       // Meanwhile compaction may have moved the blob, or an upload may have
       // replaced a damaged copy. Then its file must be looked up again.
     } while (!isSameRow(catalog.find(hash), row) || this.#commits.settled(hash) !== undefined);
@@ -70,7 +70,7 @@ export class BlobDeletions {
       catalog.restore(hash);
       return false;
     }
-    const closed = row.large ? closeForAll(this.#parts, hash) : undefined;
+    const closed = row.large ? closeForAll(this.#deps, hash) : undefined;
     try {
       let isFirst = true;
       await reserve.spend(() => {
@@ -85,7 +85,7 @@ export class BlobDeletions {
       throw error;
     }
     await closed;
-    if (row.large) await dropFile(this.#parts, name);
+    if (row.large) await dropFile(this.#deps, name);
     return true;
   }
 
@@ -94,7 +94,7 @@ export class BlobDeletions {
    * if the blob was stored again by then, there must be no tombstone after its new record.
    */
   async #appendTombstone(hash: BlobHash, isFirst: boolean): Promise<void> {
-    const { log, catalog } = this.#parts;
+    const { log, catalog } = this.#deps;
     if (!isFirst) {
       await this.#settle(hash);
       if (catalog.has(hash)) {

@@ -41,7 +41,7 @@ const copiedRoomPartMax = 0.75;
 /** The oldest segment is compacted for the sake of its tombstones when all tombstones exceed this part of the live blob records. */
 const tombstonePartMax = 0.25;
 
-export interface CompactorParts {
+export interface CompactorDeps {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
@@ -52,14 +52,14 @@ export interface CompactorParts {
 }
 
 export class Compactor {
-  readonly #parts: CompactorParts;
+  readonly #deps: CompactorDeps;
   /** Segments that cannot be read, or that hold live records beside damage. They are left alone until the next start. */
   readonly #damaged = new Set<number>();
   #looked = 0;
   #stopped = false;
 
-  constructor(parts: CompactorParts) {
-    this.#parts = parts;
+  constructor(deps: CompactorDeps) {
+    this.#deps = deps;
   }
 
   /** Lets the record under way finish and begins no other. */
@@ -69,18 +69,18 @@ export class Compactor {
 
   /** The most bytes that compacting one segment usually copies. It is worth keeping that much space free. */
   get copiedBytes(): number {
-    const largest = Math.max(0, ...this.#parts.log.segments().map(({ bytes }) => bytes));
+    const largest = Math.max(0, ...this.#deps.log.segments().map(({ bytes }) => bytes));
     return Math.ceil(deadPartMin * largest);
   }
 
   /** Whether somebody may be waiting for the room of dead records. */
   async isRoomScarce(): Promise<boolean> {
-    return this.#parts.quota?.isCrowded === true || (await this.#parts.reserve.room()).isScarce;
+    return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.room()).isScarce;
   }
 
   /** Compacts the segment with the largest dead part, if it is worth it and the disk has room for the copies. Returns its id. */
   async compactOne(): Promise<number | undefined> {
-    const { log, catalog, reserve } = this.#parts;
+    const { log, catalog, reserve } = this.#deps;
     if (this.#stopped) return undefined;
     const { freeBytes, allBytes } = await reserve.room();
     const segment = this.#choose(await this.isRoomScarce(), copiedRoomPartMax * allBytes);
@@ -92,7 +92,7 @@ export class Compactor {
   }
 
   #choose(isRoomScarce: boolean, liveBytesMax: number): SegmentInfo | undefined {
-    const { log, catalog, gainBytesMin } = this.#parts;
+    const { log, catalog, gainBytesMin } = this.#deps;
     const { usage } = catalog;
     const segments = log.segments();
     const live = ({ id }: SegmentInfo) => usage.liveBytes(id);
@@ -118,7 +118,7 @@ export class Compactor {
    * if damage, a full disk, `stop` or the delete of a blob prevented that.
    */
   async compact(segment: number): Promise<boolean> {
-    const { log, catalog } = this.#parts;
+    const { log, catalog } = this.#deps;
     await catalog.flush();
     const appends = new AppendWindow();
     try {
@@ -148,7 +148,7 @@ export class Compactor {
     // A long run of dead records would otherwise block the event loop, since nothing below waits for them.
     if (++this.#looked % limits.compactionStepRecordsMax === 0) await nextTurn();
     await appends.room();
-    await this.#parts.log.waitForRoom();
+    await this.#deps.log.waitForRoom();
     const blob = decodeBlobRecord(record);
     if (blob?.kind === 'tombstone') await this.#moveTombstone(record, blob.hash, appends);
     else if (blob?.kind === 'quarantine') this.#moveQuarantine(blob.hash, blob.copy, appends);
@@ -156,7 +156,7 @@ export class Compactor {
   }
 
   async #moveBlob(record: ScannedRecord, blob: PlacedBlob, appends: AppendWindow): Promise<void> {
-    const { log, catalog, commits } = this.#parts;
+    const { log, catalog, commits } = this.#deps;
     const { hash } = blob.digest;
     if (!this.#pointsTo(hash, record.place)) return;
     const copy = await this.#readCopy(record, blob);
@@ -176,7 +176,7 @@ export class Compactor {
   }
 
   #moveQuarantine(hash: BlobHash, copy: LogPosition, appends: AppendWindow): void {
-    const { log, catalog } = this.#parts;
+    const { log, catalog } = this.#deps;
     if (!this.#pointsTo(hash, copy)) return;
     appends.add(
       log.append(quarantineRecord(hash, copy), (place) =>
@@ -186,12 +186,12 @@ export class Compactor {
   }
 
   #pointsTo(hash: BlobHash, place: LogPosition): boolean {
-    const row = this.#parts.catalog.find(hash);
+    const row = this.#deps.catalog.find(hash);
     return row !== undefined && row.segment === place.segment && row.offset === place.offset;
   }
 
   async #readCopy(record: ScannedRecord, blob: PlacedBlob): Promise<NewRecord> {
-    const reader = await this.#parts.log.openRecord(record.place, record.place.length);
+    const reader = await this.#deps.log.openRecord(record.place, record.place.length);
     try {
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
       const { digest, part, note } = blob;
@@ -203,7 +203,7 @@ export class Compactor {
   }
 
   async #moveTombstone(record: ScannedRecord, hash: BlobHash, appends: AppendWindow): Promise<void> {
-    const { log, catalog, commits } = this.#parts;
+    const { log, catalog, commits } = this.#deps;
     // If the blob is just being stored, a tombstone that follows its record in the log would delete it.
     for (let settled = commits.settled(hash); settled !== undefined; settled = commits.settled(hash)) await settled;
     if (catalog.has(hash) || log.segments()[0]?.id === record.place.segment) return;

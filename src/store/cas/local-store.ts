@@ -23,7 +23,7 @@ import { TurnBudget } from '../../base/node/turn-budget.js';
 import { refuseMoreCopies } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
-import { BlobDeletions, type BlobDeletionsParts } from './blob-deletions.js';
+import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import type { Spared } from './exempt-blobs.js';
 import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { LocalNotes } from './key-records/local-key-records.js';
@@ -35,11 +35,11 @@ import { serveThreads } from './serve-threads.js';
 import type { StoreReport } from './store-report.js';
 import { type BlobCondition, type OnRead, verifyBlob } from './verify-blob.js';
 import { BatchWriter } from './writes/batch-writer.js';
-import { BlobCommits, type BlobCommitsParts } from './writes/blob-commits.js';
+import { BlobCommits, type BlobCommitsDeps } from './writes/blob-commits.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 import { type Committer, writeSource } from './writes/write-source.js';
 
-export interface LocalStoreParts extends BlobCommitsParts, BlobDeletionsParts {
+export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   readonly logDirectory: string;
@@ -55,18 +55,18 @@ export class LocalStore implements BlobStore {
   readonly #commits: BlobCommits;
   readonly #deletions: BlobDeletions;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
-  readonly #parts: LocalStoreParts;
+  readonly #deps: LocalStoreDeps;
   readonly #writes = new Set<Promise<unknown>>();
   readonly #places: BlobPlaces;
   readonly #committer: Committer;
   #sharesCount = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: LocalStoreParts) {
-    const { log, catalog, files, openFiles } = parts;
-    this.#parts = parts;
-    this.#commits = new BlobCommits(parts);
-    this.#deletions = new BlobDeletions(parts, this.commits);
+  constructor(deps: LocalStoreDeps) {
+    const { log, catalog, files, openFiles } = deps;
+    this.#deps = deps;
+    this.#commits = new BlobCommits(deps);
+    this.#deletions = new BlobDeletions(deps, this.commits);
     this.#places = {
       find: (hash) => this.#findBlob(hash),
       openRecord: (at, lengthHint) => log.openRecord(at, lengthHint),
@@ -77,13 +77,13 @@ export class LocalStore implements BlobStore {
       damaged: (hash, row, error) => this.#quarantine(hash, row, error),
     };
     this.#committer = {
-      durability: parts.durability,
+      durability: deps.durability,
       commit: (spooled, options) => this.#commits.commit(spooled, options),
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
     };
     this.notes = new LocalNotes({
-      ...{ ...parts, commits: this.commits },
+      ...{ ...deps, commits: this.commits },
       places: {
         ...this.#places,
         find: (key) => {
@@ -110,13 +110,13 @@ export class LocalStore implements BlobStore {
 
   #findBlob(hash: BlobHash): BlobRow | undefined {
     this.#refuseWhenClosed();
-    return unlessNote(this.#parts.catalog.find(hash));
+    return unlessNote(this.#deps.catalog.find(hash));
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     refuseMoreCopies(1, options);
-    const stats = await this.#parts.catalog.stat(hashes, options);
+    const stats = await this.#deps.catalog.stat(hashes, options);
     for (let index = 0; index < stats.length; index++) {
       if (stats[index] === undefined && isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
     }
@@ -134,7 +134,7 @@ export class LocalStore implements BlobStore {
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
     refuseMoreCopies(1, options);
-    this.#parts.syncFailure.refuseWrites();
+    this.#deps.syncFailure.refuseWrites();
     return this.#tracked(this.#write(source, options));
   }
 
@@ -159,8 +159,8 @@ export class LocalStore implements BlobStore {
   ): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
     refuseMoreCopies(1, { copiesMin });
-    const parts = {
-      ...this.#parts,
+    const deps = {
+      ...this.#deps,
       commits: this.commits,
       turns: this.#turns,
       signal,
@@ -171,34 +171,34 @@ export class LocalStore implements BlobStore {
     };
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
-      if (part) await this.#parts.allow('parts');
-      return new BatchWriter(parts, blobs).run();
+      if (part) await this.#deps.allow('parts');
+      return new BatchWriter(deps, blobs).run();
     };
     return this.#tracked(this.#lookForRoom(bytes, write));
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     const bytes = source instanceof Uint8Array ? source.length : (options.expect?.size ?? options.size ?? 0);
-    return this.#lookForRoom(bytes, () => writeSource(this.#committer, this.#parts.files.temporary, source, options));
+    return this.#lookForRoom(bytes, () => writeSource(this.#committer, this.#deps.files.temporary, source, options));
   }
 
   /** If the disk was full, first finds out whether it has room again; a store of limited size lets other blobs go. */
   #lookForRoom<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    const { reserve, quota } = this.#parts;
+    const { reserve, quota } = this.#deps;
     const making = reserve.isFull ? reserve.refill() : quota?.makeRoom(bytes);
     return making === undefined ? write() : making.then(write);
   }
 
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
-    this.#parts.quota?.want(hash);
-    const row = this.#parts.catalog.find(hash);
+    this.#deps.quota?.want(hash);
+    const row = this.#deps.catalog.find(hash);
     const stopWaiting = this.commits.whenStored(hash, callback);
     if (row !== undefined && !isHidden(row, { kept: true })) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
   async #quarantine(hash: BlobHash, copy: LogPosition, err: unknown): Promise<void> {
-    if (this.#closing === undefined) await this.#tracked(quarantine(this.#parts, hash, copy, err));
+    if (this.#closing === undefined) await this.#tracked(quarantine(this.#deps, hash, copy, err));
   }
 
   delete(hashes: readonly BlobHash[], { partsOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
@@ -209,41 +209,41 @@ export class LocalStore implements BlobStore {
   /** Deletes those of the blobs that are kept for their own sake, and that the quota can do without. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
     const spares = ({ note, part }: BlobRow) => note === true || part === true;
-    return this.#delete(hashes, { spares, isHeld: (hash) => this.#parts.quota?.isWanted(hash) === true });
+    return this.#delete(hashes, { spares, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
   }
 
   async #delete(hashes: readonly BlobHash[], spared: Spared): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    this.#parts.syncFailure.refuseWrites();
+    this.#deps.syncFailure.refuseWrites();
     return this.#tracked(this.#deletions.delete(hashes, spared));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
     assert(options.limit > 0, 'a list has room for something');
-    return this.#parts.catalog.list(options);
+    return this.#deps.catalog.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { blobs, bytes } = this.#parts.catalog.usage;
+    const { blobs, bytes } = this.#deps.catalog.usage;
     return { blobs, bytes };
   }
 
   /** The number of blobs that are known to be damaged, and were neither stored again nor deleted since. */
   get damagedCount(): number {
-    return this.#parts.catalog.usage.damaged;
+    return this.#deps.catalog.usage.damaged;
   }
 
   /** The blobs that `damagedCount` counts, in order of hash. Reads the whole index. */
   async listDamaged(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return this.#parts.catalog.list({ ...options, damagedOnly: true });
+    return this.#deps.catalog.list({ ...options, damagedOnly: true });
   }
 
   /** Reads all of a blob and checks it against its hash. Leaves the open files alone that are kept for readers. */
   verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
-    const { openFiles } = this.#parts;
+    const { openFiles } = this.#deps;
     const apart: BlobPlaces['openFiles'] = {
       find: () => undefined,
       add: (file, row, _isCurrent, damaged) => openFiles.add(file, row, false, damaged),
@@ -253,44 +253,44 @@ export class LocalStore implements BlobStore {
 
   /** Bytes of all blobs and notes. */
   get liveBytes(): number {
-    const { bytes, noteBytes } = this.#parts.catalog.usage;
+    const { bytes, noteBytes } = this.#deps.catalog.usage;
     return bytes + noteBytes;
   }
 
   /** Whether the blob is there at this moment, damaged or not. */
   has(hash: BlobHash): boolean {
-    return isEmptyBlob(hash) || unlessNote(this.#parts.catalog.find(hash)) !== undefined;
+    return isEmptyBlob(hash) || unlessNote(this.#deps.catalog.find(hash)) !== undefined;
   }
 
   /** What the log takes up beside them. */
   deadBytes(): number {
-    const { log, catalog } = this.#parts;
+    const { log, catalog } = this.#deps;
     return log.segments().reduce((sum, { id, bytes }) => sum + bytes - catalog.usage.blobBytes(id), 0);
   }
 
   /** Gives back the space of what was deleted, where that is worth it. */
   compact(): Promise<void> {
-    return this.#parts.keepUp();
+    return this.#deps.keepUp();
   }
 
   /** Gives up the disk reserve, for writes that cannot wait. */
   makeRoom(): Promise<void> {
-    return this.#parts.reserve.lend();
+    return this.#deps.reserve.lend();
   }
 
   /** Changes whenever a blob is hidden by a delete, or found damaged. While it stays the same, all blobs that were there still are. */
   get deletedCount(): number {
-    return this.#parts.catalog.deletedCount;
+    return this.#deps.catalog.deletedCount;
   }
 
   /** `onChange` gets every change that concerns readers of the store's files. */
   watch(onChange: (change: SharedChange) => void): void {
-    this.#parts.watchers.add(onChange);
+    this.#deps.watchers.add(onChange);
   }
 
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
   share(onChange: (change: SharedChange) => void): StoreShare {
-    const { catalog, directory, logDirectory, durability, reserve, watchers, files } = this.#parts;
+    const { catalog, directory, logDirectory, durability, reserve, watchers, files } = this.#deps;
     this.watch(onChange);
     const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
     const table = catalog.table.share(onMove);
@@ -303,7 +303,7 @@ export class LocalStore implements BlobStore {
       return commit;
     };
     const owner = serveThreads({
-      ...{ ...this.#parts, store: this, notes: this.notes },
+      ...{ ...this.#deps, store: this, notes: this.notes },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
       commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),
@@ -311,7 +311,7 @@ export class LocalStore implements BlobStore {
       damaged: (hash, copy, error) => this.#quarantine(hash, copy, error),
     });
     return {
-      parts: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
+      deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
       owner,
       async end() {
         watchers.delete(onChange);
@@ -329,7 +329,7 @@ export class LocalStore implements BlobStore {
 
   async #close(): Promise<void> {
     await Promise.allSettled([...this.#writes]);
-    await this.#parts.openFiles.close();
-    await this.#parts.shutDown();
+    await this.#deps.openFiles.close();
+    await this.#deps.shutDown();
   }
 }

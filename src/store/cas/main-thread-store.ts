@@ -28,7 +28,7 @@ export type SharedChange =
   | { readonly kind: 'full'; readonly isFull: boolean };
 
 /** What a thread needs to read a store that another thread owns. */
-export interface SharedParts {
+export interface SharedDeps {
   /** The store's data directory. */
   readonly directory: string;
   readonly logDirectory: string;
@@ -42,7 +42,7 @@ export interface SharedParts {
 
 /** A store as it is shared with one thread. */
 export interface StoreShare {
-  readonly parts: SharedParts;
+  readonly deps: SharedDeps;
   readonly owner: StoreOwner;
   /** Call it when the thread has died. Waits for the commits that the thread requested, and removes its temporary files. */
   end(): Promise<void>;

@@ -39,7 +39,7 @@ type Outcome = Pick<StoreOperation, 'outcome' | 'bytes' | 'found' | 'missing'>;
 
 const nothing: Outcome = { outcome: 'ok', bytes: 0, found: 0, missing: 0 };
 
-export interface MeteredStoreParts {
+export interface MeteredStoreDeps {
   readonly store: BlobStore;
   readonly clock: Clock;
   /** Called once as each operation ends, before its caller learns of it. Must not throw. */
@@ -47,11 +47,11 @@ export interface MeteredStoreParts {
 }
 
 export class MeteredStore extends ForwardingStore {
-  readonly #parts: MeteredStoreParts;
+  readonly #deps: MeteredStoreDeps;
 
-  constructor(parts: MeteredStoreParts) {
-    super(parts.store);
-    this.#parts = parts;
+  constructor(deps: MeteredStoreDeps) {
+    super(deps.store);
+    this.#deps = deps;
   }
 
   async #metered<T>(
@@ -59,7 +59,7 @@ export class MeteredStore extends ForwardingStore {
     run: () => Promise<T>,
     outcomeOf: (answer: T) => Outcome = () => nothing,
   ): Promise<T> {
-    const { clock, observe } = this.#parts;
+    const { clock, observe } = this.#deps;
     const start = clock.monotonic();
     let answer: T;
     try {
@@ -103,7 +103,7 @@ export class MeteredStore extends ForwardingStore {
 
   /** Counts as a read if it was one. If not, the blob is opened next. */
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    const { clock, observe } = this.#parts;
+    const { clock, observe } = this.#deps;
     const start = clock.monotonic();
     const bytes = super.readNow(hash, target);
     if (bytes === undefined) return undefined;

@@ -8,7 +8,7 @@ import { quarantineRecord, quarantineRecordBytes } from './rows/blob-records.js'
 import type { Catalog } from './rows/catalog.js';
 import type { StoreReport } from './store-report.js';
 
-export interface QuarantineParts {
+export interface QuarantineDeps {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly report: StoreReport;
@@ -19,7 +19,7 @@ export interface QuarantineParts {
  * start, so the store goes on if it cannot be written. Never rejects.
  */
 export async function quarantine(
-  { log, catalog, report }: QuarantineParts,
+  { log, catalog, report }: QuarantineDeps,
   hash: BlobHash,
   { segment, offset }: LogPosition,
   err: unknown,

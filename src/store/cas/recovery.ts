@@ -15,7 +15,7 @@ import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import { Log, type LogParts, type RecordReader } from '../../lib/log/log.js';
+import { Log, type LogDeps, type RecordReader } from '../../lib/log/log.js';
 import { isBefore, type LogPosition, type ScannedRecord } from '../../lib/log/record.js';
 import { parseSegmentFileName } from '../../lib/log/segment.js';
 import { LaggingFiles } from './files/lagging-files.js';
@@ -36,7 +36,7 @@ import type { SyncFailure } from './sync-failure.js';
 
 const logStart: LogPosition = { segment: 0, offset: 0 };
 
-export interface RecoveryParts {
+export interface RecoveryDeps {
   readonly directory: string;
   readonly fs: FileSystem;
   readonly random: Random;
@@ -45,7 +45,7 @@ export interface RecoveryParts {
   /** Memory for the table and its filters. */
   readonly indexMemoryBytes: number;
   readonly tableSaveChangesMin: number;
-  readonly log: LogParts;
+  readonly log: LogDeps;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly report: StoreReport;
@@ -63,16 +63,16 @@ export function tablePath(directory: string, stop: 'clean' | 'none'): string {
   return join(directory, stop === 'clean' ? 'table.clean' : 'table');
 }
 
-export async function recover(parts: RecoveryParts): Promise<Recovered> {
-  const known = await loadKnown(parts);
+export async function recover(deps: RecoveryDeps): Promise<Recovered> {
+  const known = await loadKnown(deps);
   try {
-    return await replay(parts, known);
+    return await replay(deps, known);
   } catch (err) {
     const reason = reasonsToStartOver[errorCode(err)];
     if (known.indexedTo === undefined || reason === undefined) throw err;
-    parts.report('warn', reason, { err });
+    deps.report('warn', reason, { err });
   }
-  return replay(parts, await startOver(parts, known.durableTo));
+  return replay(deps, await startOver(deps, known.durableTo));
 }
 
 /** The log fails with `out_of_range` if the position is after its end. */
@@ -96,21 +96,21 @@ interface Known {
   readonly clean: boolean;
 }
 
-async function loadKnown(parts: RecoveryParts): Promise<Known> {
-  const clean = await takeCleanTable(parts);
+async function loadKnown(deps: RecoveryDeps): Promise<Known> {
+  const clean = await takeCleanTable(deps);
   let index: IndexDb | undefined;
   try {
-    index = await openIndex(parts);
+    index = await openIndex(deps);
     const indexedTo = await index.position();
     if (indexedTo !== undefined) {
       const usage = await index.usage();
-      const saved = await loadTable(parts.fs, tablePath(parts.directory, 'none'));
-      if (saved !== undefined && isUsable(parts, saved, usage, indexedTo)) {
-        const memory = await memoryOf(parts, saved, index);
+      const saved = await loadTable(deps.fs, tablePath(deps.directory, 'none'));
+      if (saved !== undefined && isUsable(deps, saved, usage, indexedTo)) {
+        const memory = await memoryOf(deps, saved, index);
         return { index, memory, usage, indexedTo, from: saved.position, durableTo: indexedTo, clean };
       }
-      await removeTable(parts);
-      const memory = await walkIndex(parts, index, usage);
+      await removeTable(deps);
+      const memory = await walkIndex(deps, index, usage);
       return { index, memory, usage, indexedTo, from: indexedTo, durableTo: indexedTo, clean: false };
     }
   } catch (error) {
@@ -118,21 +118,21 @@ async function loadKnown(parts: RecoveryParts): Promise<Known> {
     const code = errorCode(error);
     if (code !== 'corrupt' && code !== 'no_space') throw error;
     // On a full disk, deleting the old index makes room for a new one.
-    parts.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'needs room to open'} and is rebuilt`, {
+    deps.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'needs room to open'} and is rebuilt`, {
       err: error,
     });
-    return startOver(parts);
+    return startOver(deps);
   }
   await index.close();
-  return startOver(parts);
+  return startOver(deps);
 }
 
-function openIndex({ index, reserve }: RecoveryParts): Promise<IndexDb> {
+function openIndex({ index, reserve }: RecoveryDeps): Promise<IndexDb> {
   return index.open(() => reserve.lend());
 }
 
 /** Returns whether the last stop was clean. Renames the table that says so: if this process crashes, the next one must not find it. */
-async function takeCleanTable({ fs, directory }: RecoveryParts): Promise<boolean> {
+async function takeCleanTable({ fs, directory }: RecoveryDeps): Promise<boolean> {
   const path = tablePath(directory, 'clean');
   const isThere = (await fs.list(directory)).includes(basename(path));
   if (isThere) await fs.rename(path, tablePath(directory, 'none'));
@@ -140,7 +140,7 @@ async function takeCleanTable({ fs, directory }: RecoveryParts): Promise<boolean
   return isThere;
 }
 
-async function removeTable({ fs, directory }: RecoveryParts): Promise<void> {
+async function removeTable({ fs, directory }: RecoveryDeps): Promise<void> {
   await fs.remove(tablePath(directory, 'none'));
   await fs.syncDirectory(directory);
 }
@@ -150,7 +150,7 @@ async function removeTable({ fs, directory }: RecoveryParts): Promise<void> {
  * that lost its last batches may be older than the table requires.
  */
 function isUsable(
-  { indexMemoryBytes }: RecoveryParts,
+  { indexMemoryBytes }: RecoveryDeps,
   { filter, isComplete, indexedTo }: LoadedTable,
   { rows }: SegmentUsage,
   position: LogPosition,
@@ -163,11 +163,11 @@ function isUsable(
 }
 
 async function memoryOf(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   { table, filter, isComplete }: LoadedTable,
   index: IndexDb,
 ): Promise<MemoryRows> {
-  const present = new Set(await segmentIds(parts));
+  const present = new Set(await segmentIds(deps));
   const isGone = (segment: number) => !present.has(segment);
   for (let shard = 0; shard < shardCount; shard++) {
     // These blobs were moved or deleted after the table was saved. The records that say so may be gone, too, but the index has the rows.
@@ -180,11 +180,11 @@ async function memoryOf(
       }
     }
   }
-  return new MemoryRows(sharesOf(parts.indexMemoryBytes), table, filter, isComplete);
+  return new MemoryRows(sharesOf(deps.indexMemoryBytes), table, filter, isComplete);
 }
 
 async function walkIndex(
-  { random, indexMemoryBytes }: RecoveryParts,
+  { random, indexMemoryBytes }: RecoveryDeps,
   index: IndexDb,
   { rows }: SegmentUsage,
 ): Promise<MemoryRows> {
@@ -202,18 +202,18 @@ async function walkIndex(
 }
 
 /** `reached`: up to where the index had followed the log, if that is known. Otherwise the saved table may know. */
-async function startOver(parts: RecoveryParts, reached?: LogPosition): Promise<Known> {
-  const durableTo = reached ?? (await loadTable(parts.fs, tablePath(parts.directory, 'none')))?.indexedTo;
-  await removeTable(parts);
-  await parts.index.destroy();
-  const index = await openIndex(parts);
-  const memory = new MemoryRows(sharesOf(parts.indexMemoryBytes), BlobTable.create(parts.random), undefined, true);
+async function startOver(deps: RecoveryDeps, reached?: LogPosition): Promise<Known> {
+  const durableTo = reached ?? (await loadTable(deps.fs, tablePath(deps.directory, 'none')))?.indexedTo;
+  await removeTable(deps);
+  await deps.index.destroy();
+  const index = await openIndex(deps);
+  const memory = new MemoryRows(sharesOf(deps.indexMemoryBytes), BlobTable.create(deps.random), undefined, true);
   return { index, memory, usage: new SegmentUsage(), indexedTo: undefined, from: undefined, durableTo, clean: false };
 }
 
 /** Closes the index on failure. */
-async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
-  const { files, syncFailure } = parts;
+async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
+  const { files, syncFailure } = deps;
   const { index, indexedTo } = known;
   const lagging = new LaggingFiles();
   let log: Log | undefined;
@@ -221,7 +221,7 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
   let toldUpTo: LogPosition = known.from ?? logStart;
   const catalog = new Catalog({
     ...known,
-    saveChangesMin: parts.tableSaveChangesMin,
+    saveChangesMin: deps.tableSaveChangesMin,
     log: {
       end: () => log?.end ?? toldUpTo,
       // Before the log is open, the index only gets changes from sealed segments, which are durable already.
@@ -231,7 +231,7 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
       },
     },
   });
-  const lastSegment = Math.max(0, ...(await segmentIds(parts)));
+  const lastSegment = Math.max(0, ...(await segmentIds(deps)));
   const inMemory = new Map<string, { digest: Digest; name: LargeFileName }>();
   let isFull = false;
   /** If the disk has no room for the index, the changes stay in memory until it has. */
@@ -241,7 +241,7 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
     } catch (err) {
       if (errorCode(err) !== 'no_space') throw err;
       isFull = true;
-      parts.report('warn', 'the disk has no room for the index', { err });
+      deps.report('warn', 'the disk has no room for the index', { err });
     }
   };
   const take = (record: ScannedRecord) => {
@@ -274,7 +274,7 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
     }
   };
   try {
-    log = await Log.open({ ...parts.log, durableTo: known.durableTo }, known.from, (record) => {
+    log = await Log.open({ ...deps.log, durableTo: known.durableTo }, known.from, (record) => {
       const { segment, offset } = record.place;
       // The index must not get ahead of large files that are still to be checked, nor into
       // the last segment: after a crash, the next opening would not look at them again.
@@ -286,10 +286,10 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
     if (indexedTo !== undefined && isBefore(log.end, indexedTo)) {
       throw new CairnError('out_of_range', 'the index has followed the log further than the log goes');
     }
-    await dropGoneSegments(parts, catalog, log);
-    await dropLostFiles(parts, log, catalog, inMemory.values());
+    await dropGoneSegments(deps, catalog, log);
+    await dropLostFiles(deps, log, catalog, inMemory.values());
     await keepUp();
-    if (!known.clean || replayed > 0) await sweepFiles(parts, log, catalog);
+    if (!known.clean || replayed > 0) await sweepFiles(deps, log, catalog);
     return { index, log, catalog, lagging };
   } catch (error) {
     await log?.close();
@@ -298,28 +298,28 @@ async function replay(parts: RecoveryParts, known: Known): Promise<Recovered> {
   }
 }
 
-async function segmentIds({ fs, log }: RecoveryParts): Promise<number[]> {
+async function segmentIds({ fs, log }: RecoveryDeps): Promise<number[]> {
   return (await fs.list(log.directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
 }
 
 /** Drops rows into segments that are gone. Compaction has removed such a segment after all its blobs were moved or deleted. */
-async function dropGoneSegments(parts: RecoveryParts, catalog: Catalog, log: Log): Promise<void> {
+async function dropGoneSegments(deps: RecoveryDeps, catalog: Catalog, log: Log): Promise<void> {
   const { usage } = catalog;
   const present = new Set(log.segments().map(({ id }) => id));
   const isGone = (segment: number) => !present.has(segment);
   if (!usage.segmentIds().some((id) => isGone(id) && usage.blobBytes(id) > 0)) return;
-  await removeTable(parts);
+  await removeTable(deps);
   await catalog.dropRowsInto(isGone);
 }
 
 /** Reads the large files that were promised in memory only, and drops the blobs whose files are not whole. */
 async function dropLostFiles(
-  parts: RecoveryParts,
+  deps: RecoveryDeps,
   log: Log,
   catalog: Catalog,
   candidates: Iterable<{ readonly digest: Digest; readonly name: LargeFileName }>,
 ): Promise<void> {
-  const { files, report } = parts;
+  const { files, report } = deps;
   for (const { digest, name } of candidates) {
     const row = catalog.find(digest.hash)!;
     try {
@@ -329,7 +329,7 @@ async function dropLostFiles(
       if (errorCode(error) !== 'corrupt') throw error;
       report('warn', 'a blob kept in memory only did not outlive the stop', { blob: formatHash(digest.hash) });
       // No record says that the blob is gone, so an older table must not be used again.
-      await removeTable(parts);
+      await removeTable(deps);
       catalog.drop(digest.hash);
     }
   }
@@ -351,7 +351,7 @@ async function readAll(files: LargeFiles, name: LargeFileName, digest: Digest, r
 }
 
 /** Removes large files that no record refers to. */
-async function sweepFiles({ files, report }: RecoveryParts, log: Log, catalog: Catalog): Promise<void> {
+async function sweepFiles({ files, report }: RecoveryDeps, log: Log, catalog: Catalog): Promise<void> {
   const removed = await files.sweep(async (copies) => {
     const { hash } = copies[0]!;
     const row = catalog.find(hash);

@@ -11,7 +11,7 @@ import type { CommitOptions, StoreOwner } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
 import type { Spooled } from './writes/spool.js';
 
-export interface ServeThreadsParts {
+export interface ServeThreadsDeps {
   readonly fs: FileSystem;
   readonly catalog: Catalog;
   readonly reserve: DiskReserve;
@@ -27,23 +27,23 @@ export interface ServeThreadsParts {
   damaged(hash: BlobHash, copy: LogPosition, error: CairnError): Promise<void>;
 }
 
-export function serveThreads(parts: ServeThreadsParts): StoreOwner {
-  const { fs, catalog, reserve, store, notes } = parts;
+export function serveThreads(deps: ServeThreadsDeps): StoreOwner {
+  const { fs, catalog, reserve, store, notes } = deps;
   return {
     async find(hashes) {
-      parts.refuseWhenClosed();
+      deps.refuseWhenClosed();
       return catalog.rows(hashes);
     },
     async commitLarge(digest, path, checksums, options = {}) {
-      parts.refuseWhenClosed();
-      return parts.commit(takeOver(fs, digest, path, checksums), options);
+      deps.refuseWhenClosed();
+      return deps.commit(takeOver(fs, digest, path, checksums), options);
     },
-    commitMany: (blobs, options) => parts.commitMany(blobs, options),
+    commitMany: (blobs, options) => deps.commitMany(blobs, options),
     async stored(hash, signal) {
       let stopWaiting = () => {};
       try {
         return await new Promise<Digest | undefined>((resolve) => {
-          stopWaiting = parts.whenStored(hash, resolve);
+          stopWaiting = deps.whenStored(hash, resolve);
           signal.addEventListener('abort', () => resolve(undefined), { once: true });
           if (signal.aborted) resolve(undefined);
         });
@@ -51,7 +51,7 @@ export function serveThreads(parts: ServeThreadsParts): StoreOwner {
         stopWaiting();
       }
     },
-    damaged: (hash, copy, reason) => parts.damaged(hash, copy, new CairnError('corrupt', reason)),
+    damaged: (hash, copy, reason) => deps.damaged(hash, copy, new CairnError('corrupt', reason)),
     delete: (hashes, options) => store.delete(hashes, options),
     list: (options) => store.list(options),
     usage: () => store.usage(),

@@ -36,15 +36,15 @@ import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/ope
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { TemporaryFiles } from './files/temporary-files.js';
 import { SharedNotes } from './key-records/shared-key-records.js';
-import type { SharedChange, SharedParts, StoreOwner } from './main-thread-store.js';
+import type { SharedChange, SharedDeps, StoreOwner } from './main-thread-store.js';
 import type { BlobRow } from './rows/blob-table.js';
 import { hiddenFlags, isHidden, unlessNote } from './rows/table-slot.js';
 import { TableView } from './rows/table-view.js';
 import { dropSpooled, type Spooled } from './writes/spool.js';
 import { type Committer, writeSource } from './writes/write-source.js';
 
-export interface SharedStoreParts {
-  readonly shared: SharedParts;
+export interface SharedStoreDeps {
+  readonly shared: SharedDeps;
   readonly owner: StoreOwner;
   readonly fs: FileSystem;
   readonly clock: Clock;
@@ -52,7 +52,7 @@ export interface SharedStoreParts {
 }
 
 export class SharedStore implements BlobStore {
-  readonly #parts: SharedStoreParts;
+  readonly #deps: SharedStoreDeps;
   readonly #view: TableView;
   readonly #segments: SegmentFiles;
   readonly #openFiles: OpenLargeFiles;
@@ -66,9 +66,9 @@ export class SharedStore implements BlobStore {
   #isFull: boolean;
   #closing: Promise<void> | undefined;
 
-  constructor(parts: SharedStoreParts) {
-    const { shared, owner, fs, clock, random } = parts;
-    this.#parts = parts;
+  constructor(deps: SharedStoreDeps) {
+    const { shared, owner, fs, clock, random } = deps;
+    this.#deps = deps;
     this.#view = new TableView(shared.table);
     this.#segments = new SegmentFiles(fs, shared.logDirectory);
     this.#openFiles = new OpenLargeFiles(clock);
@@ -145,7 +145,7 @@ export class SharedStore implements BlobStore {
   #row(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined> {
     this.#refuseWhenClosed();
     const row = this.#view.find(hash);
-    return row === 'unknown' ? this.#parts.owner.find([hash]).then(([found]) => found) : row;
+    return row === 'unknown' ? this.#deps.owner.find([hash]).then(([found]) => found) : row;
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
@@ -158,7 +158,7 @@ export class SharedStore implements BlobStore {
       return size === undefined && isEmptyBlob(hashes[index]!) ? { size: 0 } : undefined;
     });
     if (unknown.length === 0) return stats;
-    const rows = await this.#parts.owner.find(unknown.map((index) => hashes[index]!));
+    const rows = await this.#deps.owner.find(unknown.map((index) => hashes[index]!));
     for (const [i, row] of rows.entries()) {
       const index = unknown[i]!;
       if (row !== undefined && !isHidden(row, options)) stats[index] = { size: row.size };
@@ -187,12 +187,12 @@ export class SharedStore implements BlobStore {
   }
 
   async #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    if (this.#isFull) await this.#parts.owner.lookForRoom();
+    if (this.#isFull) await this.#deps.owner.lookForRoom();
     return writeSource(this.#committer, this.#temporary, source, options);
   }
 
   async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
-    const { owner } = this.#parts;
+    const { owner } = this.#deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
@@ -213,24 +213,24 @@ export class SharedStore implements BlobStore {
     refuseMoreCopies(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options.signal));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
-    const answers = good.length === 0 ? [] : await this.#tracked(this.#parts.owner.commitMany(good, options));
+    const answers = good.length === 0 ? [] : await this.#tracked(this.#deps.owner.commitMany(good, options));
     let next = 0;
     return refused.map((refusal) => refusal ?? answers[next++]!);
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(this.#parts.owner.delete(hashes, options));
+    return this.#tracked(this.#deps.owner.delete(hashes, options));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return this.#parts.owner.list(options);
+    return this.#deps.owner.list(options);
   }
 
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    return this.#parts.owner.usage();
+    return this.#deps.owner.usage();
   }
 
   async #tracked<T>(writing: Promise<T>): Promise<T> {

@@ -15,7 +15,7 @@ import { type Random, uniqueName } from '../../base/random.js';
 import type { FileLock, FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 
-export interface StoreFileParts {
+export interface StoreFileDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   readonly random: Random;
@@ -46,13 +46,13 @@ export type NewerRecords = keyof typeof incompatibleBits;
  * `failed_precondition` if another process uses it, a newer version wrote it, or it holds
  * files that are not Cairn's, which stay untouched. Throws `corrupt` if `CAIRN` is damaged.
  */
-export async function openStoreFile(parts: StoreFileParts): Promise<StoreFile> {
-  const { fs, directory } = parts;
+export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
+  const { fs, directory } = deps;
   await fs.makeDirectory(directory);
-  if ((await readStoreId(parts)) === undefined) await refuseForeign(parts);
-  const lock = await lockStore(parts);
+  if ((await readStoreId(deps)) === undefined) await refuseForeign(deps);
+  const lock = await lockStore(deps);
   try {
-    const id = (await readStoreId(parts)) ?? (await createStoreId(parts));
+    const id = (await readStoreId(deps)) ?? (await createStoreId(deps));
     const allowed = new Map<NewerRecords, Promise<void>>();
     /** Changes of the file, one after the other. */
     let changed: Promise<unknown> = Promise.resolve();
@@ -62,7 +62,7 @@ export async function openStoreFile(parts: StoreFileParts): Promise<StoreFile> {
       allow(records) {
         let allowing = allowed.get(records);
         if (allowing === undefined) {
-          allowing = changed.then(() => setIncompatible(parts, incompatibleBits[records]));
+          allowing = changed.then(() => setIncompatible(deps, incompatibleBits[records]));
           allowed.set(records, allowing);
           changed = allowing.catch(() => allowed.delete(records));
         }
@@ -80,7 +80,7 @@ export async function openStoreFile(parts: StoreFileParts): Promise<StoreFile> {
 }
 
 /** Takes the lock of a data directory. Throws `failed_precondition` if another process has it. */
-export async function lockStore({ fs, directory }: Pick<StoreFileParts, 'fs' | 'directory'>): Promise<FileLock> {
+export async function lockStore({ fs, directory }: Pick<StoreFileDeps, 'fs' | 'directory'>): Promise<FileLock> {
   const lock = await fs.lock(join(directory, lockName), `${process.pid}\n`);
   if (!('heldBy' in lock)) return lock;
   const pid = lockNote.exec(lock.heldBy)?.[1];
@@ -103,12 +103,12 @@ const furniture = new Set([
 ]);
 
 /** Refuses a directory without a store's file, unless it is empty, or a first start was broken off in it. */
-async function refuseForeign(parts: StoreFileParts): Promise<void> {
-  const { fs, directory } = parts;
+async function refuseForeign(deps: StoreFileDeps): Promise<void> {
+  const { fs, directory } = deps;
   for (const name of await fs.list(directory)) {
     if (furniture.has(name) || (await isBegun(fs, directory, name))) continue;
     // Another process may have made the store just now.
-    if ((await readStoreId(parts)) !== undefined) return;
+    if ((await readStoreId(deps)) !== undefined) return;
     throw new CairnError(
       'failed_precondition',
       `${resolve(directory)} holds other things (${name}), and no Cairn store. Nothing was changed: name a new or an empty directory`,
@@ -127,19 +127,19 @@ async function isBegun(fs: FileSystem, directory: string, name: string): Promise
 export async function readStoreId({
   fs,
   directory,
-}: Pick<StoreFileParts, 'fs' | 'directory'>): Promise<string | undefined> {
+}: Pick<StoreFileDeps, 'fs' | 'directory'>): Promise<string | undefined> {
   const path = join(directory, fileName);
   const text = await readText(fs, path);
   return text === undefined ? undefined : parseStoreText(text, path);
 }
 
-async function createStoreId({ fs, directory, random }: StoreFileParts): Promise<string> {
+async function createStoreId({ fs, directory, random }: StoreFileDeps): Promise<string> {
   const id = uniqueName(random);
   await replaceFile(fs, join(directory, fileName), new TextEncoder().encode(formatStoreText(id)));
   return id;
 }
 
-async function setIncompatible({ fs, directory }: StoreFileParts, bit: number): Promise<void> {
+async function setIncompatible({ fs, directory }: StoreFileDeps, bit: number): Promise<void> {
   const path = join(directory, fileName);
   const text = (await readText(fs, path)) ?? '';
   const body = text.slice(0, text.lastIndexOf('crc '));

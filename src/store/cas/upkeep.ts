@@ -9,7 +9,7 @@ import type { Catalog } from './rows/catalog.js';
 import type { TableSource } from './rows/table-file.js';
 import type { StoreReport } from './store-report.js';
 
-export interface UpkeepParts {
+export interface UpkeepDeps {
   readonly catalog: Catalog;
   readonly compactor: Compactor;
   readonly reserve: DiskReserve;
@@ -21,21 +21,21 @@ export interface UpkeepParts {
 }
 
 export class Upkeep {
-  readonly #parts: UpkeepParts;
+  readonly #deps: UpkeepDeps;
   #cancel: () => void = () => {};
   #round: Promise<void> = Promise.resolve();
   #isWaiting = false;
   #stopped = false;
 
-  constructor(parts: UpkeepParts) {
-    this.#parts = parts;
-    parts.catalog.onLag = () => this.#hurry();
+  constructor(deps: UpkeepDeps) {
+    this.#deps = deps;
+    deps.catalog.onLag = () => this.#hurry();
     this.#schedule();
   }
 
   #schedule(): void {
     this.#isWaiting = !this.#stopped;
-    if (this.#isWaiting) this.#cancel = this.#parts.clock.after(this.#parts.intervalMilliseconds, () => this.#begin());
+    if (this.#isWaiting) this.#cancel = this.#deps.clock.after(this.#deps.intervalMilliseconds, () => this.#begin());
   }
 
   #begin(): void {
@@ -57,7 +57,7 @@ export class Upkeep {
   }
 
   async #runRound(): Promise<void> {
-    const { catalog, compactor, reserve, save, report } = this.#parts;
+    const { catalog, compactor, reserve, save, report } = this.#deps;
     const isStopped = () => this.#stopped;
     const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
     try {
@@ -84,7 +84,7 @@ export class Upkeep {
     this.#stopped = true;
     this.#isWaiting = false;
     this.#cancel();
-    this.#parts.compactor.stop();
+    this.#deps.compactor.stop();
     await this.#round;
   }
 }

@@ -26,7 +26,7 @@ export interface Collected {
   readonly bytes: number;
 }
 
-export interface CollectorParts {
+export interface CollectorDeps {
   readonly store: Pick<BlobStore, 'list' | 'stat'>;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -56,7 +56,7 @@ type Resting = NonNullable<SweepOptions['rest']>;
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export class Collector {
-  readonly #parts: CollectorParts;
+  readonly #deps: CollectorDeps;
   /** Needs that ended, and whose parts were not looked at yet. */
   #ended: Need[] = [];
   /** More needs ended than are remembered one by one. */
@@ -70,9 +70,9 @@ export class Collector {
   #cancelAll = () => {};
   #isClosed = false;
 
-  constructor(parts: CollectorParts) {
-    this.#parts = parts;
-    this.#failures = new CollectionFailures(parts.clock);
+  constructor(deps: CollectorDeps) {
+    this.#deps = deps;
+    this.#failures = new CollectionFailures(deps.clock);
   }
 
   /** Why collections in the background keep failing. Undefined after any collection that has succeeded. */
@@ -86,8 +86,8 @@ export class Collector {
   }
 
   #collectAllAfter(milliseconds: number): void {
-    this.#cancelAll = this.#parts.clock.after(milliseconds, () => {
-      const looking = this.#parts.looksAtAll()
+    this.#cancelAll = this.#deps.clock.after(milliseconds, () => {
+      const looking = this.#deps.looksAtAll()
         ? this.#inBackground(() => this.#lookAtAll(limits.backgroundRestMillisecondsMax))
         : Promise.resolve();
       void looking.then(() => {
@@ -106,7 +106,7 @@ export class Collector {
 
   #lookSoon(milliseconds: number): void {
     if (this.#isClosed) return;
-    this.#cancelSoon ??= this.#parts.clock.after(milliseconds, () => {
+    this.#cancelSoon ??= this.#deps.clock.after(milliseconds, () => {
       this.#cancelSoon = undefined;
       void this.#inBackground(() => this.#lookAtEnded());
     });
@@ -120,7 +120,7 @@ export class Collector {
     this.#callersCount++;
     try {
       return await this.#turns.run(async () => {
-        if (trustMetadata) await this.#parts.witness.trust();
+        if (trustMetadata) await this.#deps.witness.trust();
         const collected = await this.#lookAtAll(undefined, signal, onProgress);
         this.#failures.clear();
         return collected;
@@ -144,8 +144,8 @@ export class Collector {
       this.#failures.clear();
     } catch (error) {
       if (this.#isClosed) return;
-      if (!this.#failures.isRepeat(error as Error)) this.#parts.onFailed(error);
-      if (this.#parts.isSuspended()) return this.#failures.clear();
+      if (!this.#failures.isRepeat(error as Error)) this.#deps.onFailed(error);
+      if (this.#deps.isSuspended()) return this.#failures.clear();
       this.#failures.add(error as Error);
       // The work that has failed is still due, so a retry that succeeds shows that the cause is gone.
       this.#lookSoon(limits.collectionRetryMilliseconds);
@@ -155,7 +155,7 @@ export class Collector {
   async #lookAtEnded(): Promise<Collected> {
     if (!this.#isAllDue) {
       const rest = this.#resting(limits.collectionRestMillisecondsMax);
-      await this.#parts.witness.check(() => rest(false));
+      await this.#deps.witness.check(() => rest(false));
       this.#report(await this.#collectEnded(false));
     }
     return this.#isAllDue ? this.#lookAtAll(limits.collectionRestMillisecondsMax) : nothing;
@@ -208,7 +208,7 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, witness } = this.#parts;
+    const { store, witness } = this.#deps;
     const rest = this.#resting(restMax, signal);
     await witness.check(() => rest(false));
     let collected = nothing;
@@ -230,7 +230,7 @@ export class Collector {
     let collected = nothing;
     for (let at = 0; at < hashes.length; at += limits.collectedAtOnceCountMax) {
       const step = hashes.slice(at, at + limits.collectedAtOnceCountMax);
-      const stats = await this.#parts.store.stat(step);
+      const stats = await this.#deps.store.stat(step);
       const parts = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
       collected = sum(collected, await this.#sweep(parts, rest));
     }
@@ -240,7 +240,7 @@ export class Collector {
   /** Deletes those of the parts that nothing needs. */
   async #sweep(parts: readonly Pick<Digest, 'hash' | 'size'>[], rest: Resting): Promise<Collected> {
     const hashes = parts.map(({ hash }) => hash);
-    const deleted = new Set((await this.#parts.retaining.sweep(hashes, { rest })).map(hashKey));
+    const deleted = new Set((await this.#deps.retaining.sweep(hashes, { rest })).map(hashKey));
     const bytes = parts.reduce((total, { hash, size }) => total + (deleted.has(hashKey(hash)) ? size : 0), 0);
     await rest(false);
     return { blobs: deleted.size, bytes };
@@ -251,7 +251,7 @@ export class Collector {
    * collection has to end.
    */
   #resting(restMax: number | undefined, signal?: AbortSignal): Resting {
-    const pace = new Pace(this.#parts.clock, this.#parts.background);
+    const pace = new Pace(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'the collection was ended');
       refuseWhenCanceled(signal);
@@ -262,7 +262,7 @@ export class Collector {
   }
 
   #report(collected: Collected): Collected {
-    if (collected.blobs > 0) this.#parts.onCollected(collected);
+    if (collected.blobs > 0) this.#deps.onCollected(collected);
     return collected;
   }
 }

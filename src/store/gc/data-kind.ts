@@ -21,7 +21,7 @@ export interface DataKind {
   /** Set if a running server takes none of its rows from a restore or a move. */
   readonly staysWithServer?: true;
   /** The rows that reference blobs. */
-  roots?(parts: RootParts): RootKind[];
+  roots?(deps: RootDeps): RootKind[];
   /** The blob that a note references, if the note is of this kind. */
   referenceIn?(note: Uint8Array): BlobHash | undefined;
   /** The names of all items. */
@@ -30,7 +30,7 @@ export interface DataKind {
   select?(store: StoreView, name: string): Promise<Selection | undefined>;
 }
 
-export interface RootParts {
+export interface RootDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'get'>;
 }
@@ -88,8 +88,8 @@ export class DataKinds {
   }
 
   /** The rows that keep blobs from being collected, evicted, and deleted without force. */
-  roots(parts: RootParts): RootKind[] {
-    return this.all.flatMap((kind) => (kind.evictable ? [] : (kind.roots?.(parts) ?? [])));
+  roots(deps: RootDeps): RootKind[] {
+    return this.all.flatMap((kind) => (kind.evictable ? [] : (kind.roots?.(deps) ?? [])));
   }
 
   /** The blob that a note keeps from being collected, and deleted without force. */

@@ -38,7 +38,7 @@ export interface EvictedStore extends Pick<BlobStore, 'list'> {
   compact(): Promise<void>;
 }
 
-export interface EvictorParts {
+export interface EvictorDeps {
   readonly promises: Promises;
   readonly bytesMax: number;
   readonly clock: Pick<Clock, 'after'>;
@@ -62,7 +62,7 @@ type ProtectedBlobs = Pick<HashSet, 'has'>;
 
 export class Evictor implements Quota {
   readonly bytesMax: number;
-  readonly #parts: EvictorParts;
+  readonly #deps: EvictorDeps;
   #stores: Stores | undefined;
   /** As it was a moment ago: to count it takes time. */
   #deadBytes = 0;
@@ -79,9 +79,9 @@ export class Evictor implements Quota {
   #cancel = () => {};
   #isClosed = false;
 
-  constructor(parts: EvictorParts) {
-    this.#parts = parts;
-    this.bytesMax = parts.bytesMax;
+  constructor(deps: EvictorDeps) {
+    this.#deps = deps;
+    this.bytesMax = deps.bytesMax;
   }
 
   /** Before that nothing is refused, and nothing goes. */
@@ -91,7 +91,7 @@ export class Evictor implements Quota {
   }
 
   #look(): void {
-    const { promises, clock } = this.#parts;
+    const { promises, clock } = this.#deps;
     if (this.isCrowded) void this.#makeRoom();
     this.#cancel = clock.after(limits.evictionLookMilliseconds, () => {
       promises.passSecond();
@@ -107,11 +107,11 @@ export class Evictor implements Quota {
   }
 
   want(hash: BlobHash): void {
-    this.#parts.promises.give([hash]);
+    this.#deps.promises.give([hash]);
   }
 
   isWanted(hash: BlobHash): boolean {
-    return this.#parts.promises.isRunning(hash);
+    return this.#deps.promises.isRunning(hash);
   }
 
   get isCrowded(): boolean {
@@ -145,7 +145,7 @@ export class Evictor implements Quota {
     if (bytes > fullPart * this.bytesMax) {
       return new CairnError('too_large', `${bytes} bytes are more than this server keeps`);
     }
-    const seconds = Math.max(1, this.#hopelessUntil - this.#parts.promises.now);
+    const seconds = Math.max(1, this.#hopelessUntil - this.#deps.promises.now);
     const message = `the cache is full of blobs that were promised to stay: try again in ${seconds} s`;
     const obstacle = this.#stores?.obstacle?.();
     return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
@@ -157,7 +157,7 @@ export class Evictor implements Quota {
   }
 
   #makeRoom(): Promise<void> {
-    if (this.#isClosed || this.#parts.promises.now < this.#hopelessUntil) return Promise.resolve();
+    if (this.#isClosed || this.#deps.promises.now < this.#hopelessUntil) return Promise.resolve();
     this.#round ??= this.#evict(this.#stores!)
       .then(
         () => {
@@ -165,7 +165,7 @@ export class Evictor implements Quota {
         },
         (error: Error) => {
           this.#failure = error;
-          this.#parts.onFailed(error);
+          this.#deps.onFailed(error);
         },
       )
       .finally(() => {
@@ -176,7 +176,7 @@ export class Evictor implements Quota {
 
   async #evict(stores: Stores): Promise<void> {
     const { store } = stores;
-    const { promises, onEvicted } = this.#parts;
+    const { promises, onEvicted } = this.#deps;
     if (!this.#isLow(store)) {
       const kept = await stores.protectedBlobs?.();
       const first = await this.#evictUntil(stores, kept, await this.#estimateEnd(store));
@@ -196,7 +196,7 @@ export class Evictor implements Quota {
 
   /** The end of promises up to which blobs have to go, so that there is room enough. */
   async #estimateEnd(store: EvictedStore): Promise<number> {
-    const { promises, random } = this.#parts;
+    const { promises, random } = this.#deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
       const after = toHash(random.bytes(32));
@@ -223,9 +223,9 @@ export class Evictor implements Quota {
     let isSecondHalf = start === undefined;
     for (;;) {
       const page = await store.list({ after: this.#cursor, limit: limits.collectedAtOnceCountMax });
-      const old = page.filter(({ hash }) => this.#parts.promises.endOf(hash) <= end && !kept?.has(hash));
+      const old = page.filter(({ hash }) => this.#deps.promises.endOf(hash) <= end && !kept?.has(hash));
       const hashes = old.map(({ hash }) => hash);
-      const cause = { unusedSeconds: this.#parts.promises.now - end };
+      const cause = { unusedSeconds: this.#deps.promises.now - end };
       const gone = new Set(
         (await retaining.sweep(hashes, { remove: (unneeded) => store.evict(unneeded), cause, evicts: true })).map(
           hashKey,

@@ -25,7 +25,7 @@ interface Deletion {
   reject(error: unknown): void;
 }
 
-export interface OrderedDeletionsParts {
+export interface OrderedDeletionsDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open' | 'delete'>;
   readonly needed: Pick<NeededBlobs, 'find'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -36,7 +36,7 @@ export interface OrderedDeletionsParts {
 }
 
 export class OrderedDeletions {
-  readonly #parts: OrderedDeletionsParts;
+  readonly #deps: OrderedDeletionsDeps;
   #waiting: Deletion[] = [];
   /** Work of others. None of it ever rejects. */
   readonly #jobs: (() => Promise<void>)[] = [];
@@ -44,8 +44,8 @@ export class OrderedDeletions {
   #stopFollowing = () => {};
   #isClosed = false;
 
-  constructor(parts: OrderedDeletionsParts) {
-    this.#parts = parts;
+  constructor(deps: OrderedDeletionsDeps) {
+    this.#deps = deps;
   }
 
   /** Whether somebody waits for a turn. */
@@ -80,7 +80,7 @@ export class OrderedDeletions {
   }
 
   async #deleteSome(deletions: readonly Deletion[]): Promise<void> {
-    const shared = this.#parts.shared();
+    const shared = this.#deps.shared();
     // Servers that are away would be asked first, which takes long.
     const possible = withoutRefused(deletions, shared?.refusals?.(hashesOf(deletions)));
     const allowed = await this.#refuseNeeded(possible);
@@ -90,10 +90,10 @@ export class OrderedDeletions {
     const others = wanted.filter((deletion) => !agreed.includes(deletion));
     if (shared !== undefined && agreed.length > 0) await this.#deleteAgreed(shared, agreed);
     if (others.length === 0) return;
-    await this.#parts.turns.deleting(async () => {
+    await this.#deps.turns.deleting(async () => {
       const left = await this.#refuseNeeded(others);
       // Other servers may have got the blobs meanwhile, and then have to agree.
-      if (shared === undefined && this.#parts.shared() !== undefined) this.#waiting.unshift(...left);
+      if (shared === undefined && this.#deps.shared() !== undefined) this.#waiting.unshift(...left);
       else await this.#deleteNow(left);
     });
   }
@@ -104,7 +104,7 @@ export class OrderedDeletions {
     try {
       const condemned = await shared.condemn(hashesOf(deletions), 'ordered');
       left = withoutRefused(deletions, condemned.refused);
-      const { deleted, spared } = await deleteCondemned(this.#parts.epoch, condemned, async () => {
+      const { deleted, spared } = await deleteCondemned(this.#deps.epoch, condemned, async () => {
         left = await this.#refuseNeeded(left);
         return hashesOf(left);
       });
@@ -139,7 +139,7 @@ export class OrderedDeletions {
   async #deleteNow(deletions: readonly Deletion[]): Promise<void> {
     await Promise.all(
       deletions.map(({ hashes, partsOnly, resolve, reject }) =>
-        this.#parts.store.delete(hashes, { partsOnly }).then(resolve, reject),
+        this.#deps.store.delete(hashes, { partsOnly }).then(resolve, reject),
       ),
     );
   }
@@ -154,7 +154,7 @@ export class OrderedDeletions {
       deletion.reject(error);
     };
     try {
-      const needed = await this.#parts.needed.find(await this.#presentIn(asking, refuse));
+      const needed = await this.#deps.needed.find(await this.#presentIn(asking, refuse));
       this.followSoon();
       for (const deletion of asking) {
         const blobs = deletion.hashes.filter((hash) => needed.has(hashKey(hash)));
@@ -192,14 +192,14 @@ export class OrderedDeletions {
   followSoon(): void {
     this.#stopFollowing();
     if (this.#isClosed) return;
-    this.#stopFollowing = this.#parts.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+    this.#stopFollowing = this.#deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
       this.order({ hashes: [], force: false, isQuestion: false }).catch(() => {});
     });
   }
 
   /** The blobs that can be deleted: neither the absent ones, nor the empty one, which is always there. */
   async #present(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
-    const stats = await this.#parts.store.stat(hashes);
+    const stats = await this.#deps.store.stat(hashes);
     const isThere = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
     return hashes.filter((hash, i) => isThere[i] && !hashesEqual(hash, emptyDigest.hash));
   }
@@ -207,7 +207,7 @@ export class OrderedDeletions {
   /** Whether a blob that counts as missing is damaged: some of it may still be readable, and can be deleted. */
   async #isDamaged(hash: BlobHash): Promise<boolean> {
     try {
-      const handle = await this.#parts.store.open(hash);
+      const handle = await this.#deps.store.open(hash);
       await handle?.close();
       return handle !== undefined;
     } catch {

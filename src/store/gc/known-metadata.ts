@@ -33,10 +33,10 @@ export class MetadataWitness {
   #isRefusalRecorded = false;
   #trustCount = 0;
 
-  constructor(parts: { readonly kv: Pick<KvStore, 'range'>; readonly id: string; readonly place: KnownMetadataPlace }) {
-    this.#kv = parts.kv;
-    this.#id = parts.id;
-    this.#place = parts.place;
+  constructor(deps: { readonly kv: Pick<KvStore, 'range'>; readonly id: string; readonly place: KnownMetadataPlace }) {
+    this.#kv = deps.kv;
+    this.#id = deps.id;
+    this.#place = deps.place;
   }
 
   /** Why the metadata is not trusted, as of the last `check` or `verify`; undefined if it is. */

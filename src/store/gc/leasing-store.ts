@@ -17,7 +17,7 @@ import { ForwardingStore } from '../../base/forwarding-store.js';
 import { holdParts, type SharedHolds } from './holds.js';
 import type { Promises } from './leases.js';
 
-export interface PromisingStoreParts {
+export interface PromisingStoreDeps {
   readonly store: BlobStore;
   /** Undefined where blobs stay until they are deleted. */
   readonly promises: Promises | undefined;
@@ -28,7 +28,7 @@ export class PromisingStore extends ForwardingStore {
   readonly #promises: Promises | undefined;
   readonly #holds: SharedHolds;
 
-  constructor({ store, promises, holds }: PromisingStoreParts) {
+  constructor({ store, promises, holds }: PromisingStoreDeps) {
     super(store);
     this.#promises = promises;
     this.#holds = holds;

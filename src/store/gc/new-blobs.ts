@@ -5,22 +5,22 @@ import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Retention } from './retaining-store.js';
 
-export interface NewPartsParts {
+export interface NewPartsDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
 }
 
 export class NewParts {
-  readonly #parts: NewPartsParts;
+  readonly #deps: NewPartsDeps;
   readonly #stored: BlobHash[] = [];
   readonly #deletedCount: number;
   /** To be called when a row names the parts, or none will. */
   readonly release: () => void;
 
-  constructor(parts: NewPartsParts) {
-    this.#parts = parts;
-    this.#deletedCount = parts.retention.deletedCount;
-    this.release = parts.retention.hold({
+  constructor(deps: NewPartsDeps) {
+    this.#deps = deps;
+    this.#deletedCount = deps.retention.deletedCount;
+    this.release = deps.retention.hold({
       mark: async (marks) => {
         for (const hash of this.#stored) marks.add(hash);
         return true;
@@ -31,14 +31,14 @@ export class NewParts {
   async write(source: BlobSource, options: Pick<WriteOptions, 'expect' | 'signal'>): Promise<Digest> {
     // From before it is stored, so that there is no moment in which nothing needs it.
     if (options.expect !== undefined) this.#stored.push(options.expect.hash);
-    const { digest } = await this.#parts.store.write(source, { ...options, part: true });
+    const { digest } = await this.#deps.store.write(source, { ...options, part: true });
     if (options.expect === undefined) this.#stored.push(digest.hash);
     return digest;
   }
 
   /** Fails with `conflict` when something has been deleted since it was stored. */
   async refuseDeleted(): Promise<void> {
-    const { store, retention } = this.#parts;
+    const { store, retention } = this.#deps;
     if (retention.deletedCount === this.#deletedCount) return;
     const missing = (await store.stat(this.#stored, { held: true })).indexOf(undefined);
     if (missing < 0) return;

@@ -83,7 +83,7 @@ class MarkedGroups {
   }
 }
 
-export interface NeededBlobsParts {
+export interface NeededBlobsDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   /** Every kind of root there is. */
@@ -118,7 +118,7 @@ export class NeededBlobs {
   #revision: number | undefined;
   #isForgotten = false;
 
-  constructor({ kv, clock, kinds }: NeededBlobsParts) {
+  constructor({ kv, clock, kinds }: NeededBlobsDeps) {
     this.#kv = kv;
     this.#clock = clock;
     this.#kinds = kinds;

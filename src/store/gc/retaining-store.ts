@@ -68,7 +68,7 @@ interface Sweep {
   readonly ended: Promise<void>;
 }
 
-export interface RetainingStoreParts {
+export interface RetainingStoreDeps {
   readonly store: BlobStore;
   readonly needed: Pick<NeededBlobs, 'find' | 'findUnneeded'>;
   /** Those of the blobs that evictable data references: the keys of build tools. */
@@ -87,8 +87,8 @@ export interface RetainingStoreParts {
 }
 
 export class RetainingStore extends ForwardingStore implements Retention {
-  readonly #needed: RetainingStoreParts['needed'];
-  readonly #findReferenced: RetainingStoreParts['findReferenced'];
+  readonly #needed: RetainingStoreDeps['needed'];
+  readonly #findReferenced: RetainingStoreDeps['findReferenced'];
   readonly #onLetGo: (need: Need) => void;
   readonly #holds = new Set<Need>();
   readonly #isHeldByClient: DeleteOptions['isHeld'];
@@ -98,8 +98,8 @@ export class RetainingStore extends ForwardingStore implements Retention {
   readonly #deletions: OrderedDeletions;
   #sweep: Sweep | undefined;
 
-  constructor(parts: RetainingStoreParts) {
-    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onLetGo = () => {} } = parts;
+  constructor(deps: RetainingStoreDeps) {
+    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onLetGo = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
     this.#turns = new RootTurns(this.#epoch, (spared) => this.letGo(needOf(spared)));
@@ -107,7 +107,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     this.#isHeldByClient = holds && ((part) => holds.isHeld(part));
     this.#onLetGo = onLetGo;
     this.#needed = needed;
-    this.#findReferenced = parts.findReferenced;
+    this.#findReferenced = deps.findReferenced;
     const find: NeededBlobs['find'] = async (blobs) => {
       const refusal = blobs.length > 0 ? await distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;

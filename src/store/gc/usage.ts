@@ -28,18 +28,18 @@ export interface Usage {
   readonly totalBytes: number;
 }
 
-export interface UsageMeterParts {
+export interface UsageMeterDeps {
   readonly kv: Pick<KvStore, 'range'>;
   readonly store: Pick<BlobStore, 'stat'>;
   readonly kinds: readonly RootKind[];
 }
 
 export class UsageMeter {
-  readonly #parts: UsageMeterParts;
+  readonly #deps: UsageMeterDeps;
   readonly #turns = new Places(1);
 
-  constructor(parts: UsageMeterParts) {
-    this.#parts = parts;
+  constructor(deps: UsageMeterDeps) {
+    this.#deps = deps;
   }
 
   /** Waits for its turn. Blobs that are missing count nothing. `canceled` when the signal has aborted. */
@@ -48,7 +48,7 @@ export class UsageMeter {
   }
 
   async #measure(signal: AbortSignal | undefined): Promise<Usage> {
-    const { kv, store, kinds } = this.#parts;
+    const { kv, store, kinds } = this.#deps;
     const scales = new Scales(store, signal);
     for (const kind of kinds) {
       if (kind.holder === undefined) continue;

@@ -43,7 +43,7 @@ import { NodeWrites } from './write/node-writes.js';
 import { spreadBlob, writeBlob } from './write/write-blob.js';
 import { writeManyCopies } from './write/write-quorum.js';
 
-export interface ReplicatedStoreParts {
+export interface ReplicatedStoreDeps {
   readonly map: ClusterMap;
   readonly nodes: NodeStores;
   readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
@@ -56,7 +56,7 @@ export interface ReplicatedStoreParts {
 export class ReplicatedStore implements BlobStore {
   /** What `settled` waits for. */
   readonly changes = new ChangesUnderWay();
-  readonly #parts: ReplicatedStoreParts & {
+  readonly #deps: ReplicatedStoreDeps & {
     readonly hedges: Hedges;
     readonly changes: ChangesUnderWay;
     readonly writes: NodeWrites;
@@ -65,53 +65,53 @@ export class ReplicatedStore implements BlobStore {
   readonly #underWay = new Set<Promise<unknown>>();
   #isClosed = false;
 
-  constructor(parts: ReplicatedStoreParts) {
-    const { map, nodes, clock } = parts;
+  constructor(deps: ReplicatedStoreDeps) {
+    const { map, nodes, clock } = deps;
     const writes = new NodeWrites(map.self, nodes);
-    this.#parts = { ...parts, hedges: new Hedges(clock), changes: this.changes, writes };
+    this.#deps = { ...deps, hedges: new Hedges(clock), changes: this.changes, writes };
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     const isReliedOn = options.kept || options.held || options.copiesMin;
-    return isReliedOn ? findOnMost(this.#parts, hashes, options) : findAnywhere(this.#parts, hashes);
+    return isReliedOn ? findOnMost(this.#deps, hashes, options) : findAnywhere(this.#deps, hashes);
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
     this.#refuseWhenClosed();
-    return openNearest(this.#parts, hash);
+    return openNearest(this.#deps, hash);
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeBlob(this.#parts, source, options));
+    return this.#tracked(writeBlob(this.#deps, source, options));
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeManyCopies(this.#parts, blobs, options));
+    return this.#tracked(writeManyCopies(this.#deps, blobs, options));
   }
 
   /** Takes a blob that was written to this node's own store alone to all that should have it. */
   async spread(written: WriteResult, options: Pick<WriteOptions, 'part' | 'signal'> = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    return resultAfter([written], await this.#tracked(spreadBlob(this.#parts, written, options)));
+    return resultAfter([written], await this.#tracked(spreadBlob(this.#deps, written, options)));
   }
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(deleteCopies(this.#parts, hashes, options));
+    return this.#tracked(deleteCopies(this.#deps, hashes, options));
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return listGroups(this.#parts, (group) => readersOf(this.#parts, group), options);
+    return listGroups(this.#deps, (group) => readersOf(this.#deps, group), options);
   }
 
   /** An estimate, when nodes are unequal or one does not answer. */
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
-    const { map, nodes, clock } = this.#parts;
+    const { map, nodes, clock } = this.#deps;
     const { groups } = map.placement;
     const names = [...new Set(groups.flatMap(({ replicas }) => replicas))];
     const attempts = names
@@ -137,7 +137,7 @@ export class ReplicatedStore implements BlobStore {
    * under way then. `unavailable` when it does not hear of the placement.
    */
   async settled(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
-    const { map, clock, changes } = this.#parts;
+    const { map, clock, changes } = this.#deps;
     const isKnown = () => this.#isClosed || map.placementRevision >= placementRevision;
     const onChange = (listener: () => void) => map.onChange(listener);
     if (!(await untilTrue(isKnown, onChange, clock, limits.placementLagMilliseconds))) {

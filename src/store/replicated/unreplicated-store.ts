@@ -17,7 +17,7 @@ import { ForwardingStore } from '../../base/forwarding-store.js';
 import { limits } from '../../base/limits.js';
 import type { ReplicatedStore } from './replicated-store.js';
 
-export interface LoneStoreParts {
+export interface LoneStoreDeps {
   readonly store: BlobStore;
   /** Whether other nodes have copies by now. */
   readonly isReplicated: () => boolean;
@@ -26,9 +26,9 @@ export interface LoneStoreParts {
 
 export class LoneStore extends ForwardingStore {
   readonly #isReplicated: () => boolean;
-  readonly #others: LoneStoreParts['others'];
+  readonly #others: LoneStoreDeps['others'];
 
-  constructor({ store, isReplicated, others }: LoneStoreParts) {
+  constructor({ store, isReplicated, others }: LoneStoreDeps) {
     super(store);
     this.#isReplicated = isReplicated;
     this.#others = others;

@@ -8,7 +8,7 @@ import { testParts } from '../rpc/rpc-server.js';
 it('every method says what it needs, and nothing more is public than has to be', async () => {
   const { accounts, signIn } = await testAccounts();
   const router = createConnectRouter();
-  rpcRoutes(testParts({ accounts: { accounts, signIn } }).parts)(router);
+  rpcRoutes(testParts({ accounts: { accounts, signIn } }).deps)(router);
   const methods = router.handlers.map(({ requestPath }) => requestPath.slice(1));
   expect(methods.filter((method) => needOfMethod(method) === 'public').sort()).toEqual([
     'cairn.v1.AccountService/Login',

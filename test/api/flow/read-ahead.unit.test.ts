@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ReadAhead, type ReadAheadParts } from '../../../src/api/flow/read-ahead.js';
+import { ReadAhead, type ReadAheadDeps } from '../../../src/api/flow/read-ahead.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import type { BlobHandle } from '../../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
@@ -36,7 +36,7 @@ function largest(ranges: readonly ByteRange[]): number {
   return Math.max(...ranges.map(({ start, end }) => end - start));
 }
 
-async function readAll(handle: BlobHandle, range: ByteRange, given: Partial<ReadAheadParts> = {}) {
+async function readAll(handle: BlobHandle, range: ByteRange, given: Partial<ReadAheadDeps> = {}) {
   const blocks = new ReadAhead(handle, [range], running, { ...streamMemory(), ...given });
   const copies: Buffer[] = [];
   for (let block = await blocks.next(); block !== undefined; block = await blocks.next()) {

@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
-import { createPort, type Port, type PortParts } from '../../../src/api/listener/protocol-listener.js';
+import { createPort, type Port, type PortDeps } from '../../../src/api/listener/protocol-listener.js';
 import { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
@@ -25,7 +25,7 @@ const answerVersion: RequestListener = (request, response) => {
   response.end(`version ${request.httpVersionMajor}`);
 };
 
-async function open(handler: RequestListener = answerVersion, more: Partial<PortParts> = {}): Promise<void> {
+async function open(handler: RequestListener = answerVersion, more: Partial<PortDeps> = {}): Promise<void> {
   port = createPort({ handler, ...portParts(), ...more });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 }

@@ -36,7 +36,7 @@ it('lists services and methods', async () => {
 // Each call reads the schema by reflection first, over the same protocol.
 it.each(['grpc', 'grpcweb', 'connect'])('calls NegotiateBlobs and Download over %s', async (protocol) => {
   const blob = freshBlob(1000);
-  await server.parts.store.write(blob.bytes);
+  await server.deps.store.write(blob.bytes);
   const json = (hash: Uint8Array) => ({ sizeBytes: '1000', blake3: Buffer.from(hash).toString('base64') });
   const gone = json(freshBlob(1000).digest.hash);
   const here = json(blob.digest.hash);

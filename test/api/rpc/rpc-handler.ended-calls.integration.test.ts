@@ -5,7 +5,7 @@ import { connect as connectSocket } from 'node:net';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
-import type { RpcParts } from '../../../src/api/rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
@@ -188,10 +188,10 @@ describe.each([{ withLane: true }, { withLane: false }])('with the lane: $withLa
 
   describe('an upload that is answered before its end', () => {
     /** Begins an upload of a blob that is there already, on a socket of its own, and waits for its answer. */
-    async function beginUpload(given: Partial<RpcParts> = {}) {
+    async function beginUpload(given: Partial<RpcDeps> = {}) {
       const { server, cleanUp } = await setUp(given);
       const blob = freshBlob(200_000);
-      await server.parts.store.write(blob.bytes);
+      await server.deps.store.write(blob.bytes);
       const socket = connectSocket(server.port, '127.0.0.1');
       cleanUp(() => void socket.destroy());
       const state = { received: '', closed: false };

@@ -94,7 +94,7 @@ it('turns NOT_SERVING when the server drains, and ends watches', async () => {
   const watched: HealthCheckResponse_ServingStatus[] = [];
   for await (const { status } of health.watch({})) {
     watched.push(status);
-    server.parts.serving.drain();
+    server.deps.serving.drain();
   }
   const { SERVING, NOT_SERVING } = HealthCheckResponse_ServingStatus;
   expect(watched).toEqual([SERVING, NOT_SERVING]);

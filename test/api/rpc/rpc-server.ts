@@ -5,12 +5,12 @@ import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import { ServingState } from '../../../src/api/common/serving-state.js';
 import { createPort, type Http2Kind } from '../../../src/api/listener/protocol-listener.js';
-import type { CallRecord, RpcParts } from '../../../src/api/rpc/call/rpc-deps.js';
+import type { CallRecord, RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../../src/api/rpc/call/token-holders.js';
 import { TransportTokens } from '../../../src/api/rpc/call/transport-tokens.js';
 import { Lane } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
-import { type AdmissionParts, admission } from '../../../src/api/rpc/token-admission.js';
+import { type AdmissionDeps, admission } from '../../../src/api/rpc/token-admission.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { limits } from '../../../src/base/limits.js';
@@ -22,14 +22,14 @@ import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 export interface RpcServer {
   readonly baseUrl: string;
   readonly port: number;
-  readonly parts: RpcParts;
+  readonly deps: RpcDeps;
   readonly calls: CallRecord[];
   /** What went to the log as an error. */
   readonly errors: object[];
   stop(): Promise<void>;
 }
 
-export interface GivenParts extends Partial<RpcParts & AdmissionParts> {
+export interface GivenDeps extends Partial<RpcDeps & AdmissionDeps> {
   readonly withLane?: boolean;
   readonly http2?: Http2Kind;
 }
@@ -41,15 +41,15 @@ export function testParts({
   transportTokens = 'optional',
   store = new MemoryStore(),
   ...given
-}: Partial<RpcParts & AdmissionParts> = {}): {
-  readonly parts: RpcParts;
+}: Partial<RpcDeps & AdmissionDeps> = {}): {
+  readonly deps: RpcDeps;
   readonly calls: CallRecord[];
   readonly errors: object[];
 } {
   const calls: CallRecord[] = [];
   const errors: object[] = [];
   let callId = 0;
-  const parts: RpcParts = {
+  const deps: RpcDeps = {
     store,
     outboards: new Outboards(store),
     logger: { error: (fields) => void errors.push(fields), warn: () => {} },
@@ -69,19 +69,19 @@ export function testParts({
     onCall: (call) => void calls.push(call),
     ...given,
   };
-  return { parts, calls, errors };
+  return { deps, calls, errors };
 }
 
 /** Serves uploads and downloads on the lane, unless told not to. */
-export async function startRpcServer({ withLane = true, http2, ...given }: GivenParts = {}): Promise<RpcServer> {
-  const { parts, calls, errors } = testParts(given);
-  const lane = withLane ? new Lane(parts) : undefined;
+export async function startRpcServer({ withLane = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
+  const { deps, calls, errors } = testParts(given);
+  const lane = withLane ? new Lane(deps) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
   };
   const port = createPort({
-    handler: rpcHandler(parts, notFound, lane),
+    handler: rpcHandler(deps, notFound, lane),
     streams(stream) {
       const answer = lane?.matchStream(stream);
       answer?.({});
@@ -89,15 +89,15 @@ export async function startRpcServer({ withLane = true, http2, ...given }: Given
     },
     // Tests may hold up the clock of the calls.
     clock: systemClock,
-    budget: parts.budget,
-    logger: parts.logger,
+    budget: deps.budget,
+    logger: deps.logger,
     http2,
   });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
   return {
     baseUrl: `http://127.0.0.1:${number}`,
     port: number,
-    parts,
+    deps,
     calls,
     errors,
     async stop() {

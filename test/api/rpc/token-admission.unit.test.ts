@@ -7,19 +7,19 @@ import { Protocol } from '../../../src/gen/zako/v1/net/net_pb.js';
 import { Transport } from '../../../src/gen/zako/v1/transport/transport_pb.js';
 import { collect, freshBlob, uploadMessages } from '../../conformance/wire-blobs.js';
 import { basic, testAccounts } from '../../support/accounts.js';
-import { type GivenParts, startRpcServer } from './rpc-server.js';
+import { type GivenDeps, startRpcServer } from './rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];
 afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });
 
-async function setUp(transportTokens: 'optional' | 'required', given: GivenParts = {}) {
+async function setUp(transportTokens: 'optional' | 'required', given: GivenDeps = {}) {
   const server = await startRpcServer({ transportTokens, ...given });
   cleanUps.push(() => server.stop());
   const { baseUrl } = server;
   const blob = freshBlob(100);
-  await server.parts.store.write(blob.bytes);
+  await server.deps.store.write(blob.bytes);
   const connection = () => {
     const sessionManager = new Http2SessionManager(baseUrl);
     cleanUps.push(() => sessionManager.abort());
@@ -81,13 +81,13 @@ describe('optional transport tokens', () => {
     const { server, overHttp1, download, token } = await setUp('optional');
     await download(overHttp1);
     await download(overHttp1, { authorization: 'Bearer account' });
-    expect(server.parts.tokens.ignoredCount).toBe(0);
+    expect(server.deps.tokens.ignoredCount).toBe(0);
     const good = await token();
     await download(overHttp1, { authorization: `Bearer ${good}` });
-    expect(server.parts.tokens.ignoredCount).toBe(0);
+    expect(server.deps.tokens.ignoredCount).toBe(0);
     await download(overHttp1, { authorization: `Bearer ${good}` });
     await download(overHttp1, { authorization: `Bearer ${crypto.randomUUID()}` });
-    expect(server.parts.tokens.ignoredCount).toBe(2);
+    expect(server.deps.tokens.ignoredCount).toBe(2);
   });
 });
 

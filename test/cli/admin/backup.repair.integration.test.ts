@@ -15,7 +15,7 @@ import { seededRandom } from '../../support/random.js';
 import { serve } from '../../support/served.js';
 
 /** A server with two large blobs, and a backup of it. */
-function withBackup(body: (parts: Awaited<ReturnType<typeof backUp>>) => Promise<void>): Promise<void> {
+function withBackup(body: (deps: Awaited<ReturnType<typeof backUp>>) => Promise<void>): Promise<void> {
   return withDirectory(async (work) => {
     const { server, url } = await serve(undefined, { data: join(work, 'data') });
     await backUp(work, url)

@@ -8,7 +8,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { syncWithName } from '../../../src/cli/sync/named-sync.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
-import { type SyncParts, syncDirectory } from '../../../src/cli/sync/sync-run.js';
+import { type SyncDeps, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import { type CairnClient, connect } from '../../../src/client/client.js';
 import { NamedTreeClient } from '../../../src/client/services/named-tree-client.js';
 import { RetentionClient } from '../../../src/client/services/retention-client.js';
@@ -38,7 +38,7 @@ afterAll(async () => {
 });
 
 /** A directory with these files, each with its name as its content. */
-function partsOf(name: string, files: readonly string[], over = client): SyncParts {
+function partsOf(name: string, files: readonly string[], over = client): SyncDeps {
   const path = join(directory, name);
   mkdirSync(path, { recursive: true });
   for (const file of files) writeFileSync(join(path, file), file);
@@ -70,15 +70,15 @@ async function beforeNaming<T>(intrude: () => Promise<unknown>, work: () => Prom
 const hashOf = (content: string) => digestBlob(Buffer.from(content)).hash;
 
 it('sends again what is missing when the tree is to be named', async () => {
-  const parts = partsOf('deleted', ['file']);
+  const deps = partsOf('deleted', ['file']);
   const [{ result, named }, namings] = await beforeNaming(
     () => client.delete([hashOf('file')]),
-    () => syncWithName(parts, 'deleted', undefined),
+    () => syncWithName(deps, 'deleted', undefined),
   );
   expect(named).toMatchObject({ name: 'deleted', version: 1, tree: result.tree });
   expect((await client.checkTree(result.tree, { asParts: true })).complete).toBe(true);
   expect(namings).toBe(2);
-  expect((await syncWithName(parts, 'deleted', result.tree)).named).toBeUndefined();
+  expect((await syncWithName(deps, 'deleted', result.tree)).named).toBeUndefined();
 });
 
 it('gives back what a removed name alone needed, and holds what a slow sync has sent or found', async () => {
@@ -106,9 +106,9 @@ it('gives back what a removed name alone needed, and holds what a slow sync has 
 });
 
 it('stores blobs that stay where no name is given, also when they are parts already', async () => {
-  const parts = partsOf('both', ['a', 'b']);
-  const { result } = await syncWithName(parts, 'both', undefined);
-  expect(await syncDirectory(parts)).toMatchObject({ tree: result.tree, blobsUploaded: 3 });
+  const deps = partsOf('both', ['a', 'b']);
+  const { result } = await syncWithName(deps, 'both', undefined);
+  expect(await syncDirectory(deps)).toMatchObject({ tree: result.tree, blobsUploaded: 3 });
   await (await client.namedTrees()).delete('both');
   await all((await client.retention()).collect());
   expect((await client.checkTree(result.tree)).complete).toBe(true);

@@ -20,7 +20,7 @@ import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
 import { FileMemory } from '../../../src/cli/sync/file-memory.js';
 import { SyncReader } from '../../../src/cli/sync/sync-reader.js';
-import { type SyncParts, type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
+import { type SyncDeps, type SyncResult, syncDirectory } from '../../../src/cli/sync/sync-run.js';
 import type { PutItem, PutManyOptions, PutPack, PutSummary } from '../../../src/client/blobs/put-many.js';
 import { treeSource } from '../../../src/client/blobs/tree-source.js';
 import { CairnClient } from '../../../src/client/cairn-client.js';
@@ -81,7 +81,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-function run(changes: Partial<SyncParts> = {}): Promise<SyncResult> {
+function run(changes: Partial<SyncDeps> = {}): Promise<SyncResult> {
   return syncDirectory({
     client,
     clock: systemClock,

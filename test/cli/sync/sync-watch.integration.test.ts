@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
-import { type KeepInSyncParts, keepInSync } from '../../../src/cli/sync/sync-watch.js';
+import { type KeepInSyncDeps, keepInSync } from '../../../src/cli/sync/sync-watch.js';
 import { walk } from '../../../src/cli/sync/walk.js';
 import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { finished, runCairn, spawnCairn, startCairnServer } from '../../support/cairn-process.js';
@@ -36,7 +36,7 @@ class Watch {
   readonly #stopping = new AbortController();
   readonly #ended: Promise<void>;
 
-  constructor(name: string, parts: Partial<KeepInSyncParts> = {}) {
+  constructor(name: string, deps: Partial<KeepInSyncDeps> = {}) {
     const run = async (onDirectory: (path: string) => void) => {
       const all: string[] = [];
       const onProblem = (_: string, error: CairnError) => all.push(error.message);
@@ -53,7 +53,7 @@ class Watch {
     };
     const note = (message: string) => this.notes.push(message);
     const { signal } = this.#stopping;
-    this.#ended = keepInSync({ clock: systemClock, signal, name, isExcluded: undefined, note, run, ...parts });
+    this.#ended = keepInSync({ clock: systemClock, signal, name, isExcluded: undefined, note, run, ...deps });
   }
 
   /** Resolves when it has seen this, and has come to rest. */

@@ -31,23 +31,23 @@ const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4)
 // The suite's methods have the limit of ordinary ones, which the suite sets to what it tests.
 Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
-const { parts } = testParts({ admit: () => everybody });
+const { deps } = testParts({ admit: () => everybody });
 const front = createFront({
   guard: loopbackGuard({ allowedHosts: [], corsOrigins: [] }),
   cors: createCors([]),
-  rpc: (fallback) => rpcHandler(parts, fallback, undefined, conformanceRoutes(registry)),
+  rpc: (fallback) => rpcHandler(deps, fallback, undefined, conformanceRoutes(registry)),
   lane: undefined,
   nodeCalls: undefined,
   http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, answer: () => false } },
   servesHttp: true,
-  serving: parts.serving,
+  serving: deps.serving,
 });
 const tls = wanted.useTls ? tlsEnd(wanted) : undefined;
 const { port } = await createPort({
   ...front,
-  clock: parts.clock,
-  budget: parts.budget,
-  logger: parts.logger,
+  clock: deps.clock,
+  budget: deps.budget,
+  logger: deps.logger,
   tls,
 }).listen({
   host: '127.0.0.1',

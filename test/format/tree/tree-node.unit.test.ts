@@ -235,9 +235,9 @@ describe('decodeNode', () => {
 
   it('refuses entries and parts together, whichever comes first', () => {
     const items = encodeNode(leaf(file('z')));
-    const parts = encodeNode(smallBranch);
-    expect(decoded(concatBytes([items, parts]))).toBeUndefined();
-    expect(decoded(concatBytes([parts, items]))).toBeUndefined();
+    const deps = encodeNode(smallBranch);
+    expect(decoded(concatBytes([items, deps]))).toBeUndefined();
+    expect(decoded(concatBytes([deps, items]))).toBeUndefined();
   });
 
   it('does not look at what is too large', () => {

@@ -3,7 +3,7 @@
 import type { Durability } from '../../../src/base/blob-store.js';
 import { systemClock } from '../../../src/base/clock.js';
 import type { FileSystem } from '../../../src/lib/log/file-system.js';
-import { Log, type LogParts } from '../../../src/lib/log/log.js';
+import { Log, type LogDeps } from '../../../src/lib/log/log.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from '../../../src/lib/log/record.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -17,13 +17,13 @@ export interface OpenedLog {
 
 export async function openLog(
   fs: FileSystem,
-  options: Partial<LogParts> & { from?: LogPosition | undefined; durability?: Durability; seed?: number } = {},
+  options: Partial<LogDeps> & { from?: LogPosition | undefined; durability?: Durability; seed?: number } = {},
 ): Promise<OpenedLog> {
-  const { from, seed = 1, ...parts } = options;
+  const { from, seed = 1, ...deps } = options;
   const visited: ScannedRecord[] = [];
   const random = seededRandom(seed);
   const log = await Log.open(
-    { fs, directory, durability: 'disk', segmentBytesTarget: 2 ** 20, random, clock: systemClock, ...parts },
+    { fs, directory, durability: 'disk', segmentBytesTarget: 2 ** 20, random, clock: systemClock, ...deps },
     from,
     (record) => void visited.push(record),
   );

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import type { ProposalOutcome, RaftDriverParts } from '../../../src/lib/raft/driver-deps.js';
+import type { ProposalOutcome, RaftDriverDeps } from '../../../src/lib/raft/driver-deps.js';
 import type { Message, SnapshotOffer } from '../../../src/lib/raft/message.js';
 import type { ApplyBatch, LogBase, WriteBatch } from '../../../src/lib/raft/raft-core.js';
 import { RaftDriver } from '../../../src/lib/raft/raft-driver.js';
@@ -20,7 +20,7 @@ function driverOf(voters: readonly number[]) {
   const installs: { fetched: string; done: Done<[]> }[] = [];
   const fetches: { offer: SnapshotOffer; done: (error: CairnError | undefined, fetched?: string) => void }[] = [];
   const [sent, forgotten, failures, discarded]: [Message[], LogBase[], CairnError[], string[]] = [[], [], [], []];
-  const parts: RaftDriverParts<string, string> = {
+  const deps: RaftDriverDeps<string, string> = {
     options: { id: 1, electionTicks: 10, heartbeatTicks: 1, versionMax: 1, random: () => 0, limits: raftLimits },
     driver: { requestTicks: 30, readRetryTicks: 10, logKeptBytes: 100, logPinnedBytesMax: 10_000, requestsMax: 3 },
     storage: { write: (batch, done) => writes.push({ batch, done }), forget: (base) => forgotten.push(base) },
@@ -39,7 +39,7 @@ function driverOf(voters: readonly number[]) {
     onFailed: (error) => failures.push(error),
   };
   const group = foundingGroup(voters, 0);
-  const driver = new RaftDriver(parts, recoverRaft(emptyLog(group), group));
+  const driver = new RaftDriver(deps, recoverRaft(emptyLog(group), group));
   const tick = (count: number) => {
     for (let at = 0; at < count; at++) driver.tick();
   };

@@ -11,8 +11,8 @@ it('loses no entry when the disk is full for one of them, and writes all in thei
   const fs = new FaultFileSystem();
   const clock = new ManualClock();
   const makeRoom = vi.fn(async () => {});
-  const parts = { fs, directory: '/raft', random: systemRandom, clock, makeRoom };
-  const { store } = await RaftLogStore.open(parts);
+  const deps = { fs, directory: '/raft', random: systemRandom, clock, makeRoom };
+  const { store } = await RaftLogStore.open(deps);
   await store.begin({ hardState, base: { index: 0, term: 0 }, entries: [] });
   const outcomes: unknown[] = [];
   const write = (index: number) => {
@@ -37,7 +37,7 @@ it('loses no entry when the disk is full for one of them, and writes all in thei
   await expect.poll(() => outcomes).toEqual([1, 2, 3, 4]);
 
   await store.close();
-  const again = await RaftLogStore.open(parts);
+  const again = await RaftLogStore.open(deps);
   expect(again.stored?.entries.map(({ index }) => index)).toEqual([1, 2, 3, 4]);
   await again.store.close();
 });

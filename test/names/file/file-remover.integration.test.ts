@@ -26,10 +26,10 @@ import { seededRandom } from '../../support/random.js';
 const nothing = { files: 0, versions: 0, chunks: 0, bytes: 0 };
 
 /** Files that are counted in one row. */
-async function storeAlike({ parts }: ServedFiles, count: number): Promise<FileInfo[]> {
+async function storeAlike({ deps }: ServedFiles, count: number): Promise<FileInfo[]> {
   const random = seededRandom(1);
   const bytes = (length: number) => (length === 1 ? new Uint8Array(1) : random.bytes(length));
-  const files = new FileService({ ...parts, random: { ...parts.random, bytes } });
+  const files = new FileService({ ...deps, random: { ...deps.random, bytes } });
   const stored: FileInfo[] = [];
   for (let i = 0; i < count; i++) stored.push(await files.upload(`name ${i}`, Buffer.from(`file ${i}`)));
   expect(new Set(stored.map(({ fileId }) => countsRowOf(fileId))).size).toBe(1);
@@ -45,19 +45,19 @@ async function rowsLeft(kv: KvStore): Promise<number> {
 
 it('deletes many files in few transactions, and lets go of all their versions', () =>
   withFiles(async (served) => {
-    const { files, parts } = served;
+    const { files, deps } = served;
     const stored = await storeAlike(served, 100);
     const second = await files.upload('name 5', Buffer.from('second'));
     const pruned = await files.upload('name 6', Buffer.from('pruned'));
     await files.prune(pruned.fileId, { last: 1 });
     const needs: Need[] = [];
-    parts.retention.letGo = (need) => void needs.push(need);
-    const txn = vi.spyOn(parts.kv, 'txn');
+    deps.retention.letGo = (need) => void needs.push(need);
+    const txn = vi.spyOn(deps.kv, 'txn');
 
     await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));
     expect(txn.mock.calls.length).toBeLessThanOrEqual(5);
     expect(await files.counts()).toEqual(nothing);
-    expect(await rowsLeft(parts.kv)).toBe(0);
+    expect(await rowsLeft(deps.kv)).toBe(0);
     const marked = new Set<string>();
     for (const need of needs) await need.mark(new PassedMarks((hash) => void marked.add(hashHex(hash))));
     const versions = [...stored.filter(({ name }) => name !== pruned.name), second, pruned];
@@ -87,7 +87,7 @@ it('refuses those that cannot be done, and no others', () =>
 
 it('deletes the others when one file has changed each time that it is to go', () =>
   withFiles(async (served) => {
-    const { kv, clock } = served.parts;
+    const { kv, clock } = served.deps;
     const stored = await storeAlike(served, 6);
     const busy = fileKeys.byId(stored[3]!.fileId);
     const txn = kv.txn.bind(kv);
@@ -97,7 +97,7 @@ it('deletes the others when one file has changed each time that it is to go', ()
       return txn(asked);
     };
     const hurried = { ...clock, after: (_: number, ring: () => void) => clock.after(0, ring) };
-    const files = new FileService({ ...served.parts, clock: hurried });
+    const files = new FileService({ ...served.deps, clock: hurried });
     const outcomes = await Promise.all(stored.map(({ fileId }) => outcomeOf(files.delete(fileId))));
     expect(outcomes).toEqual(['deleted', 'deleted', 'deleted', 'conflict', 'deleted', 'deleted']);
   }));
@@ -105,7 +105,7 @@ it('deletes the others when one file has changed each time that it is to go', ()
 it('goes on with those that wait when a transaction has failed', () =>
   withFiles(async (served) => {
     const stored = await storeAlike(served, 3);
-    vi.spyOn(served.parts.kv, 'txn').mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
+    vi.spyOn(served.deps.kv, 'txn').mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
     const outcomes = await Promise.all(stored.map(({ fileId }) => outcomeOf(served.files.delete(fileId))));
     expect(outcomes).toEqual(['unavailable', 'deleted', 'deleted']);
     await served.files.delete(stored[0]!.fileId);
@@ -114,8 +114,8 @@ it('goes on with those that wait when a transaction has failed', () =>
 
 it('deletes no more versions at once than one delete may, and in the end all of them', () =>
   withFiles(async (served) => {
-    const { files, parts } = served;
-    const { kv } = parts;
+    const { files, deps } = served;
+    const { kv } = deps;
     const stored = await storeAlike(served, 4);
     const most = limits.kvDeletedCountMax;
     for (const [at, count] of [1, 0.6 * most, 0.6 * most, most + 1].entries())

@@ -16,8 +16,8 @@ describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
     const cluster = await startEtcd(program, 1);
     const kvs = [0, 1].map(() => new EtcdKv({ endpoints: cluster.endpoints, prefix: 'files/', clock: systemClock }));
     try {
-      await withFiles(async ({ parts }) => {
-        const [one, two] = kvs.map((kv) => new FileService({ ...parts, kv, retention: withoutDeletions(kv) })) as [
+      await withFiles(async ({ deps }) => {
+        const [one, two] = kvs.map((kv) => new FileService({ ...deps, kv, retention: withoutDeletions(kv) })) as [
           FileService,
           FileService,
         ];
@@ -35,7 +35,7 @@ describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
         const sessions = kvs.map(
           (kv) =>
             new UploadSessions({
-              ...{ ...parts, kv, retention: withoutDeletions(kv) },
+              ...{ ...deps, kv, retention: withoutDeletions(kv) },
               ...{ staging: new MemoryStaging(), isShared: () => false, report: () => {} },
             }),
         );

@@ -217,7 +217,7 @@ describe('files', () => {
     }));
 
   it('that are stored at once share transactions, and have answers of their own', () =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, deps: { kv } }) => {
       const { fileId } = await files.upload('name 7', text('first'));
       const txn = kv.txn.bind(kv);
       let transactions = 0;
@@ -247,7 +247,7 @@ describe('files', () => {
     }));
 
   it('that are stored at once fail together only if the metadata do', () =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, deps: { kv } }) => {
       const uploadAll = () =>
         Promise.allSettled(Array.from({ length: 5 }, (_, i) => files.upload(`name ${i}`, text('x'))));
       const txn = kv.txn.bind(kv);
@@ -259,8 +259,8 @@ describe('files', () => {
       for (const outcome of await uploadAll()) expect(outcome).toMatchObject({ value: { version: 1 } });
     }));
 
-  it('do not wait for one whose parts have to be looked for', () =>
-    withFiles(async ({ files, parts, store }) => {
+  it('do not wait for one whose deps have to be looked for', () =>
+    withFiles(async ({ files, deps, store }) => {
       let answer = () => {};
       const isAnswered = new Promise<void>((resolve) => {
         answer = resolve;
@@ -274,7 +274,7 @@ describe('files', () => {
       };
       async function* content() {
         yield text('slow');
-        Object.assign(parts.retention, { deletedCount: 1 });
+        Object.assign(deps.retention, { deletedCount: 1 });
       }
       const slow = files.upload('slow', content());
       await expect.poll(() => looks).toBe(1);
@@ -284,7 +284,7 @@ describe('files', () => {
     }));
 
   it('that have to begin anew are not outrun for ever by others with the same name', () =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, deps: { kv } }) => {
       const txn = kv.txn.bind(kv);
       let transactions = 0;
       kv.txn = async (asked) => {
@@ -308,7 +308,7 @@ describe('files', () => {
     { name: 'pruned', change: (files: FileService, fileId: string) => files.prune(fileId, { last: 1 }) },
     { name: 'restored', change: (files: FileService, fileId: string) => files.restore(fileId, 1) },
   ])('are $name while others add versions without a pause', ({ change }) =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, deps: { kv } }) => {
       const { fileId } = await files.upload('same', text('first'));
       await files.upload('same', text('second'));
       const txn = kv.txn.bind(kv);
@@ -338,8 +338,8 @@ describe('files', () => {
     }));
 
   it('go once when two delete or prune them at the same moment', () =>
-    withFiles(async ({ files, parts }) => {
-      const { kv } = parts;
+    withFiles(async ({ files, deps }) => {
+      const { kv } = deps;
       const { fileId } = await files.upload('notes', seededRandom(1).bytes(50_000));
       await files.upload('notes', text('short'));
       const get = kv.get.bind(kv);
@@ -354,18 +354,18 @@ describe('files', () => {
       };
       beside(() => files.prune(fileId, { last: 1 }));
       expect(await files.prune(fileId, { last: 1 })).toEqual([]);
-      beside(() => new FileService(parts).delete(fileId));
+      beside(() => new FileService(deps).delete(fileId));
       await expect(files.delete(fileId)).rejects.toMatchObject({ code: 'not_found' });
       expect(await files.counts()).toMatchObject({ files: 0, versions: 0, chunks: 0, bytes: 0 });
     }));
 
   it('get a version for each of many uploads by several processes, too', () =>
-    withFiles(async ({ parts }) => {
-      const uploads = Array.from({ length: 12 }, (_, i) => new FileService(parts).upload('same', text(`upload ${i}`)));
+    withFiles(async ({ deps }) => {
+      const uploads = Array.from({ length: 12 }, (_, i) => new FileService(deps).upload('same', text(`upload ${i}`)));
       const versions = (await Promise.all(uploads)).map(({ version }) => version);
       expect(versions.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 12 }, (_, i) => i + 1));
       const names = Array.from({ length: 40 }, (_, i) => `name ${i}`);
-      const processes = [new FileService(parts), new FileService(parts)];
+      const processes = [new FileService(deps), new FileService(deps)];
       const stored = await Promise.all(
         names.map((name) => Promise.all(processes.map((files) => files.upload(name, text(name))))),
       );
@@ -507,20 +507,20 @@ describe('files', () => {
     }
     const chunking = { kind: 'fixed', chunkBytes: 1 << 20 } as const;
     await withFiles(
-      async ({ files, parts }) => {
+      async ({ files, deps }) => {
         const bytes = seededRandom(1).bytes(8 << 20);
         await expect(files.upload('a', bytes)).rejects.toMatchObject({ code: 'no_space' });
-        expect(parts.budget.takenBytes).toBe(0);
+        expect(deps.budget.takenBytes).toBe(0);
       },
       { store: new Full(), chunking },
     );
   });
 
   it('leave no version behind when whoever deletes them dies on the way', () =>
-    withFiles(async ({ files, parts }) => {
+    withFiles(async ({ files, deps }) => {
       const { fileId } = await files.upload('a', text('one'));
       await files.upload('a', text('two'));
-      const { kv } = parts;
+      const { kv } = deps;
       let isDead = false;
       const dying: KvStore = Object.create(kv, {
         txn: {
@@ -534,7 +534,7 @@ describe('files', () => {
         get: { value: (key: Uint8Array) => kv.get(key) },
         range: { value: (...asked: Parameters<KvStore['range']>) => kv.range(...asked) },
       });
-      await new FileService({ ...parts, kv: dying }).delete(fileId).catch(() => {});
+      await new FileService({ ...deps, kv: dying }).delete(fileId).catch(() => {});
       expect(await kv.count(prefixRange(textKey('file/')))).toBe(await kv.count(prefixRange(textKey('file/count/'))));
     }));
 });

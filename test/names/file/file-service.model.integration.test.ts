@@ -73,7 +73,7 @@ class World {
   async start(): Promise<void> {
     this.#store = await openStoreIn(this.directory, { durability: 'memory' });
     this.#kv = await LevelKv.open({ directory: join(this.directory, 'meta'), nodeId: 'test' });
-    const parts = {
+    const deps = {
       store: this.#store,
       retention: withoutDeletions(this.#kv),
       kv: this.#kv,
@@ -82,12 +82,12 @@ class World {
       chunking: { kind: 'fastcdc', averageBytes: 4096 },
       budget: new ByteBudget(64 << 20),
     } as const;
-    this.service = new FileService(parts);
+    this.service = new FileService(deps);
     const staging = await StagingFiles.open(nodeFileSystem, join(this.directory, 'staging'));
     const report = (error: unknown) => {
       throw error;
     };
-    this.sessions = new UploadSessions({ ...parts, staging, isShared: () => false, report });
+    this.sessions = new UploadSessions({ ...deps, staging, isShared: () => false, report });
   }
 
   async stop(): Promise<void> {

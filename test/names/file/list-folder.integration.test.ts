@@ -20,13 +20,13 @@ function expected(prefix: string): string[] {
 
 describe('listFolder', () => {
   it('gives files and folders in order, page by page, whatever names people choose', () =>
-    withFiles(async ({ files, parts }) => {
+    withFiles(async ({ files, deps }) => {
       for (const name of names) await files.upload(name, Buffer.from(name));
       for (const prefix of ['', 'a', 'a/', 'a/b/', 'b/', 'b/1/2/', 'é', 'none/']) {
         for (const limit of [1, 2, 100]) {
           const found: string[] = [];
           for (let more = true; more; ) {
-            const page = await listFolder(parts.kv, { prefix, after: found.at(-1), limit });
+            const page = await listFolder(deps.kv, { prefix, after: found.at(-1), limit });
             expect(page.entries.length).toBeLessThanOrEqual(limit);
             found.push(...page.entries.map(nameOf));
             more = page.more;
@@ -37,13 +37,13 @@ describe('listFolder', () => {
     }));
 
   it('passes over a folder, however much it holds', () =>
-    withFiles(async ({ files, parts }) => {
+    withFiles(async ({ files, deps }) => {
       for (let i = 0; i < 30; i++) await files.upload(`many/${i}`, new Uint8Array(0));
       await files.upload('next', new Uint8Array(0));
       let rowsRead = 0;
       const kv = {
-        async range(...args: Parameters<typeof parts.kv.range>) {
-          const page = await parts.kv.range(...args);
+        async range(...args: Parameters<typeof deps.kv.range>) {
+          const page = await deps.kv.range(...args);
           rowsRead += page.items.length;
           return page;
         },
@@ -54,8 +54,8 @@ describe('listFolder', () => {
     }));
 
   it('refuses a place that lies elsewhere', () =>
-    withFiles(async ({ parts }) => {
-      const asked = listFolder(parts.kv, { prefix: 'a/', after: 'b', limit: 1 });
+    withFiles(async ({ deps }) => {
+      const asked = listFolder(deps.kv, { prefix: 'a/', after: 'b', limit: 1 });
       await expect(asked).rejects.toMatchObject({ code: 'invalid_argument' });
     }));
 });

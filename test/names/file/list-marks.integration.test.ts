@@ -32,7 +32,7 @@ describe('marks of a list', () => {
   });
 
   it('make turning pages cost a page each, until a file changes', () =>
-    withFiles(async ({ files, parts: { kv } }) => {
+    withFiles(async ({ files, deps: { kv } }) => {
       let rows = 0;
       const range = kv.range.bind(kv);
       Object.assign(kv, {

@@ -23,13 +23,13 @@ async function setUp(first: CertificateFile) {
   const logged: { level: number; msg: string }[] = [];
   const logger = pino({ level: 'info' }, { write: (line: string) => logged.push(JSON.parse(line)) });
   const changes: Certificates[] = [];
-  const parts = {
+  const deps = {
     files: { ...live, clientCa: undefined },
     clock,
     logger,
     onChange: (to: Certificates) => changes.push(to),
   };
-  const { files } = await CertificateFiles.open(parts);
+  const { files } = await CertificateFiles.open(deps);
   /** Lets the time for a look come, and waits until the next is due. */
   const look = async () => {
     waiting.shift()!();

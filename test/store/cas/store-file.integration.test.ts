@@ -211,13 +211,13 @@ describe('the store file', () => {
 
   test('a full disk does not keep an existing store from opening', async () => {
     const fs = new FaultFileSystem(1);
-    const parts = { fs, directory: '/data', random: systemRandom };
-    const { id, release } = await openStoreFile(parts);
+    const deps = { fs, directory: '/data', random: systemRandom };
+    const { id, release } = await openStoreFile(deps);
     await release();
     fs.inject = ({ name }) => (name === 'write' || name === 'truncate' ? 'no_space' : undefined);
-    const again = await openStoreFile(parts);
+    const again = await openStoreFile(deps);
     expect(again.id).toBe(id);
     await again.release();
-    expect(await codeOf(() => openStoreFile(parts))).toBe('no error');
+    expect(await codeOf(() => openStoreFile(deps))).toBe('no error');
   });
 });

@@ -14,7 +14,7 @@ import { Evictor } from '../../../src/store/gc/evictor.js';
 import { Promises, type SharedPromises, sharePromises } from '../../../src/store/gc/leases.js';
 import { PromisingStore } from '../../../src/store/gc/leasing-store.js';
 import type { NeededBlobs } from '../../../src/store/gc/reachability.js';
-import type { RetainingStoreParts } from '../../../src/store/gc/retaining-store.js';
+import type { RetainingStoreDeps } from '../../../src/store/gc/retaining-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
 import { bytesOf, streamOf } from '../../support/file-service.js';
 import { ForgetfulRowDb } from '../../support/forgetful-row-db.js';
@@ -437,7 +437,7 @@ const isOdd = (count = 0) => count % 2 === 1;
  * Reads the roots once for each blob that is asked about, and remembers when none needs it. So the second look, and later ones, mix
  * what was true at one moment with what is true at another.
  */
-function readOnce(needed: NeededBlobs): RetainingStoreParts['needed'] {
+function readOnce(needed: NeededBlobs): RetainingStoreDeps['needed'] {
   const unneeded = new Set<string>();
   return {
     find: (blobs) => needed.find(blobs),

@@ -18,7 +18,7 @@ import type { Exchange } from '../../http/exchange.js';
 import { type Answer, jsonAnswer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
-import type { GatewayParts } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { readSha256, writeSha256 } from '../http-cache/http-cache.js';
 
 const jsonType = 'application/vnd.git-lfs+json';
@@ -32,31 +32,31 @@ const Batch = Type.Object({
   ),
 });
 
-export function gitLfsRoutes(parts: GatewayParts): Route[] {
+export function gitLfsRoutes(deps: GatewayDeps): Route[] {
   return [
     {
       path: '/lfs/{repository...}/objects/batch',
-      methods: { POST: { need: 'read', handle: (exchange, repository) => answerBatch(parts, exchange, repository) } },
+      methods: { POST: { need: 'read', handle: (exchange, repository) => answerBatch(deps, exchange, repository) } },
     },
     {
       path: '/lfs/{repository...}/objects/{oid}',
       methods: {
         GET: {
           need: 'read',
-          handle: (exchange, repository, oid) => readObject(parts, exchange, repository, parseHash(oid)),
+          handle: (exchange, repository, oid) => readObject(deps, exchange, repository, parseHash(oid)),
         },
         PUT: {
           need: 'write',
           async handle(exchange, repository, oid) {
-            await writeSha256(parts, exchange, parseHash(oid));
-            await parts.lfsObjects.add(repository, parseHash(oid));
+            await writeSha256(deps, exchange, parseHash(oid));
+            await deps.lfsObjects.add(repository, parseHash(oid));
             return { status: 200, headers: {} };
           },
         },
         DELETE: {
           need: 'delete',
           async handle(_exchange, repository, oid) {
-            if (await parts.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };
+            if (await deps.lfsObjects.remove(repository, parseHash(oid))) return { status: 204, headers: {} };
             throw new CairnError('not_found', 'the repository has no such object');
           },
         },
@@ -69,18 +69,18 @@ export function gitLfsRoutes(parts: GatewayParts): Route[] {
   ];
 }
 
-async function readObject(parts: GatewayParts, exchange: Exchange, repository: string, oid: BlobHash): Promise<Answer> {
+async function readObject(deps: GatewayDeps, exchange: Exchange, repository: string, oid: BlobHash): Promise<Answer> {
   try {
-    return await readSha256(parts, exchange, oid);
+    return await readSha256(deps, exchange, oid);
   } catch (error) {
-    if (errorCode(error) !== 'not_found' || !(await parts.lfsObjects.repairAlias(repository, oid))) throw error;
-    return readSha256(parts, exchange, oid);
+    if (errorCode(error) !== 'not_found' || !(await deps.lfsObjects.repairAlias(repository, oid))) throw error;
+    return readSha256(deps, exchange, oid);
   }
 }
 
 /** The size of each object that can be downloaded, or that need not be uploaded; undefined for the others. */
 async function sizesOf(
-  { sha256, lfsObjects }: GatewayParts,
+  { sha256, lfsObjects }: GatewayDeps,
   repository: string,
   operation: 'upload' | 'download',
   oids: readonly BlobHash[],
@@ -97,12 +97,12 @@ async function sizesOf(
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }
 
-async function answerBatch(parts: GatewayParts, exchange: Exchange, repository: string): Promise<Answer> {
+async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<Answer> {
   const { operation, objects, hash_algo: algorithm = 'sha256' } = await readJson(exchange, Batch, jsonType);
   if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'objects are named by their SHA-256 here');
   const oids = objects.map(({ oid, size }) => toDigest(parseHash(oid), size).hash);
-  const sizes = await sizesOf(parts, repository, operation, oids);
-  const objectsUrl = `${baseUrl(exchange, parts.isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
+  const sizes = await sizesOf(deps, repository, operation, oids);
+  const objectsUrl = `${baseUrl(exchange, deps.isEncrypted)}${exchange.path.slice(0, -'batch'.length)}`;
   const authorization = exchange.header('authorization');
   const header = authorization === undefined ? {} : { header: { authorization } };
   const described = objects.map((object, index) => {

@@ -14,14 +14,14 @@ import { serveBlob } from '../../http/read-blob.js';
 import { consume, declaredBytes } from '../../http/request-body.js';
 import type { Answer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
-import type { GatewayParts } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { countedLookup, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 import { hasNamedBlobs } from './named-blobs.js';
 
 const blobKey = /^cas\/([0-9a-f]{64})$/;
 const done: Answer = { status: 200, headers: {} };
 
-export function httpCacheRoutes(parts: GatewayParts): Route[] {
+export function httpCacheRoutes(deps: GatewayDeps): Route[] {
   const nameOf = (namespace: string, key: string) => ({ namespace: `http/${namespace}`, key });
   const hashIn = (key: string): BlobHash | undefined => {
     const hex = blobKey.exec(key)?.[1];
@@ -37,8 +37,8 @@ export function httpCacheRoutes(parts: GatewayParts): Route[] {
             const name = nameOf(namespace, key);
             const hash = hashIn(key);
             return hash === undefined
-              ? readValue(parts, exchange, name, { isUsable: (value) => hasNamedBlobs(parts, name, value, exchange) })
-              : countedLookup(parts, exchange, name.namespace, () => readSha256(parts, exchange, hash));
+              ? readValue(deps, exchange, name, { isUsable: (value) => hasNamedBlobs(deps, name, value, exchange) })
+              : countedLookup(deps, exchange, name.namespace, () => readSha256(deps, exchange, hash));
           },
         },
         PUT: {
@@ -47,8 +47,8 @@ export function httpCacheRoutes(parts: GatewayParts): Route[] {
             const hash = hashIn(key);
             const written =
               hash === undefined
-                ? writeValue(parts, exchange, nameOf(namespace, key))
-                : writeSha256(parts, exchange, hash);
+                ? writeValue(deps, exchange, nameOf(namespace, key))
+                : writeSha256(deps, exchange, hash);
             await written.catch((error: Error) => refuseWhenFull(exchange, error));
             return done;
           },
@@ -56,7 +56,7 @@ export function httpCacheRoutes(parts: GatewayParts): Route[] {
         DELETE: {
           need: 'delete',
           async handle(_exchange, namespace, key) {
-            const existed = hashIn(key) === undefined && (await parts.references.delete(nameOf(namespace, key)));
+            const existed = hashIn(key) === undefined && (await deps.references.delete(nameOf(namespace, key)));
             if (!existed) throw new CairnError('not_found', 'nothing is stored under this key');
             return { status: 204, headers: {} };
           },
@@ -68,7 +68,7 @@ export function httpCacheRoutes(parts: GatewayParts): Route[] {
 
 /** Answers GET and HEAD with a blob by its SHA-256. */
 export function readSha256(
-  { sha256, random }: Pick<GatewayParts, 'sha256' | 'random'>,
+  { sha256, random }: Pick<GatewayDeps, 'sha256' | 'random'>,
   exchange: Exchange,
   hash: BlobHash,
 ): Promise<Answer> {
@@ -78,7 +78,7 @@ export function readSha256(
 
 /** `digest_mismatch` when the body has another SHA-256. */
 export async function writeSha256(
-  { sha256 }: Pick<GatewayParts, 'sha256'>,
+  { sha256 }: Pick<GatewayDeps, 'sha256'>,
   exchange: Exchange,
   hash: BlobHash,
 ): Promise<void> {

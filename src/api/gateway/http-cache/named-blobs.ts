@@ -19,22 +19,22 @@ const resultKey = /^ac\/[0-9a-f]{64}$/;
 const archiveInfoKey = /^(.*\/)?[0-9a-z]{32}\.narinfo$/;
 
 export async function hasNamedBlobs(
-  parts: GatewayReading,
+  deps: GatewayReading,
   name: ReferenceName,
   value: Digest,
   call: Cancelable,
 ): Promise<boolean> {
   if (value.size > limits.namingValueBytesMax) return true;
-  if (resultKey.test(name.key)) return hasOutputsOfValue(parts, value, call);
+  if (resultKey.test(name.key)) return hasOutputsOfValue(deps, value, call);
   const info = archiveInfoKey.exec(name.key);
-  return info === null || hasArchive(parts, { namespace: name.namespace, key: info[1] ?? '' }, value);
+  return info === null || hasArchive(deps, { namespace: name.namespace, key: info[1] ?? '' }, value);
 }
 
 /** Others than Bazel store what they like under such a key. */
-async function hasOutputsOfValue(parts: GatewayReading, value: Digest, call: Cancelable): Promise<boolean> {
+async function hasOutputsOfValue(deps: GatewayReading, value: Digest, call: Cancelable): Promise<boolean> {
   try {
-    const result = await readMessage(parts.blobs, ActionResultSchema, value);
-    return result !== undefined && (await hasOutputs(parts, result.message, DigestFunction_Value.SHA256, call));
+    const result = await readMessage(deps.blobs, ActionResultSchema, value);
+    return result !== undefined && (await hasOutputs(deps, result.message, DigestFunction_Value.SHA256, call));
   } catch (error) {
     if (errorCode(error) === 'invalid_argument') return true;
     throw error;

@@ -12,13 +12,13 @@ import { readReference } from '../../../names/reference/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { type Answer, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
-import type { GatewayParts } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
 
 /** Mistakes of whoever has set up the client: these may end a build. */
 const toldAsTheyAre: readonly ErrorCode[] = ['unauthenticated', 'permission_denied', 'invalid_argument'];
 
-export function nxRoutes(parts: GatewayParts): Route[] {
+export function nxRoutes(deps: GatewayDeps): Route[] {
   const methodsFor = (hashAt: 0 | 1): Record<string, RouteMethod> => {
     const nameOf = (path: readonly string[]) => ({
       namespace: `nx/${hashAt === 0 ? '' : path[0]}`,
@@ -28,16 +28,16 @@ export function nxRoutes(parts: GatewayParts): Route[] {
       GET: {
         need: 'read',
         handle: (exchange, ...path) =>
-          toldAs(exchange, 'not_found', 404, () => readValue(parts, exchange, nameOf(path))),
+          toldAs(exchange, 'not_found', 404, () => readValue(deps, exchange, nameOf(path))),
       },
       PUT: {
         need: 'write',
         handle: (exchange, ...path) =>
           toldAs(exchange, 'permission_denied', 403, async () => {
-            const reference = await readReference(parts.notes, nameOf(path));
-            const [stat] = reference ? await parts.blobs.stat([reference.blob.hash], { held: true }) : [];
+            const reference = await readReference(deps.notes, nameOf(path));
+            const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { held: true }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is stored already');
-            await writeValue(parts, exchange, nameOf(path));
+            await writeValue(deps, exchange, nameOf(path));
             return { status: 200, headers: {} };
           }),
       },

@@ -17,7 +17,7 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { type ReferenceName, readReference } from '../../../names/reference/reference.js';
 import { refuseTooMany } from '../../rpc/blobs/missing-digests.js';
-import type { GatewayParts, GatewayReading } from '../gateway-deps.js';
+import type { GatewayDeps, GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { readMessage, type StoredMessage } from './read-message.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
@@ -36,40 +36,40 @@ function nameOf({ instanceName, actionDigest, digestFunction }: Asked): Referenc
 
 /** `not_found` also for a result of which something is missing. */
 export async function getActionResult(
-  parts: GatewayReading,
+  deps: GatewayReading,
   request: GetActionResultRequest,
   call?: Cancelable,
 ): Promise<StoredMessage<typeof ActionResultSchema>> {
   const name = nameOf(request);
-  const reference = await readReference(parts.notes, name);
-  const result = reference && (await readMessage(parts.blobs, ActionResultSchema, reference.blob));
-  const isComplete = result !== undefined && (await hasOutputs(parts, result.message, request.digestFunction, call));
-  parts.countLookup(name.namespace, isComplete);
+  const reference = await readReference(deps.notes, name);
+  const result = reference && (await readMessage(deps.blobs, ActionResultSchema, reference.blob));
+  const isComplete = result !== undefined && (await hasOutputs(deps, result.message, request.digestFunction, call));
+  deps.countLookup(name.namespace, isComplete);
   if (isComplete) return result;
   throw new CairnError('not_found', 'there is no result of this action');
 }
 
 /** Results may be large, and have fields that this program does not know: they are kept as they come. */
 export async function updateActionResult(
-  parts: GatewayReading & Pick<GatewayParts, 'references'>,
+  deps: GatewayReading & Pick<GatewayDeps, 'references'>,
   request: UpdateActionResultRequest,
 ): Promise<ActionResult> {
   const name = nameOf(request);
-  storeFor(parts, request.digestFunction);
+  storeFor(deps, request.digestFunction);
   const { actionResult } = request;
   if (actionResult === undefined) throw new CairnError('invalid_argument', 'the result is missing');
-  await orFinalRefusal(parts.references.put(name, toBinary(ActionResultSchema, actionResult)));
+  await orFinalRefusal(deps.references.put(name, toBinary(ActionResultSchema, actionResult)));
   return actionResult;
 }
 
 /** Whether everything is here that a result names. It is promised from then on. A tree that it names many times is read once. */
 export async function hasOutputs(
-  parts: Pick<GatewayReading, 'blobs' | 'sha256'>,
+  deps: Pick<GatewayReading, 'blobs' | 'sha256'>,
   { outputFiles, outputDirectories, stdoutDigest, stderrDigest }: ActionResult,
   digestFunction: DigestFunction_Value,
   call?: Cancelable,
 ): Promise<boolean> {
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const needed = new Map<string, Digest>();
   const need = (message: Parameters<typeof fromRemoteDigest>[0]) => {
     const digest = fromRemoteDigest(message);

@@ -22,11 +22,11 @@ import { fromRemoteDigest, storeFor } from './remote-digest.js';
 
 /** Stores the chunks of a blob, and says which they are. */
 export async function splitBlob(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { blobDigest, digestFunction }: SplitBlobRequest,
   signal: AbortSignal,
 ) {
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const digestOf = digestFunction === DigestFunction_Value.BLAKE3 ? digestBlob : sha256Digest;
   const cutter = new StreamCutter(createCutter(defaultChunking));
   const chunkDigests: { hash: string; sizeBytes: bigint }[] = [];
@@ -39,7 +39,7 @@ export async function splitBlob(
     chunkDigests.push({ hash: hashHex(digest.hash), sizeBytes: BigInt(digest.size) });
     refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
   };
-  for await (const block of blocksOf(parts, blobDigest, digestFunction, signal)) {
+  for await (const block of blocksOf(deps, blobDigest, digestFunction, signal)) {
     for (const { bytes, ends } of cutter.push(block)) {
       gathered.push(bytes);
       if (ends) await endChunk();
@@ -52,13 +52,13 @@ export async function splitBlob(
 
 /** Stores a blob that is made of chunks which are here. */
 export async function spliceBlob(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { blobDigest, chunkDigests, digestFunction }: SpliceBlobRequest,
   signal: AbortSignal,
 ) {
   refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
   const digest = fromRemoteDigest(blobDigest);
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { kept: true });
   if (present?.size !== digest.size) {
     // One chunk may be named many times, so a small request can stand for any size.
@@ -66,7 +66,7 @@ export async function spliceBlob(
       throw new CairnError('invalid_argument', `a spliced blob has at most ${limits.remoteSplicedBytesMax} bytes`);
     }
     const chunks = async function* () {
-      for (const chunk of chunkDigests) yield* blocksOf(parts, chunk, digestFunction, signal);
+      for (const chunk of chunkDigests) yield* blocksOf(deps, chunk, digestFunction, signal);
     };
     await store.write(chunks(), { expect: digest, signal });
   }
@@ -75,13 +75,13 @@ export async function spliceBlob(
 
 /** All bytes of a blob. `not_found` when it is not here. */
 async function* blocksOf(
-  parts: GatewayReading,
+  deps: GatewayReading,
   message: DigestMessage | undefined,
   digestFunction: DigestFunction_Value,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const { hash, size }: Digest = fromRemoteDigest(message);
-  const handle = await storeFor(parts, digestFunction).open(hash);
+  const handle = await storeFor(deps, digestFunction).open(hash);
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${hashHex(hash)}`);
   try {
     if (handle.digest.size !== size)

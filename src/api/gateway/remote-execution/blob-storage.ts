@@ -16,41 +16,41 @@ import {
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
-import { type BatchReadParts, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
+import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
-import { type MissingDigestsParts, missingIndexes } from '../../rpc/blobs/missing-digests.js';
+import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import { concurrently } from '../../rpc/call/concurrently.js';
-import type { RpcParts } from '../../rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { spliceBlob, splitBlob } from './blob-chunks.js';
 import { walkTree } from './directory-tree.js';
 import { fromRemoteDigest, storeFor } from './remote-digest.js';
 import { decompressedWhole } from './zstd.js';
 
-export type Lookups = Pick<MissingDigestsParts & BatchReadParts, 'lookups' | 'negotiateConcurrency'>;
+export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'negotiateConcurrency'>;
 
 export function blobStorageService(
-  parts: GatewayReading,
-  rpc: Pick<RpcParts, 'lookups' | 'negotiateConcurrency' | 'logger'>,
+  deps: GatewayReading,
+  rpc: Pick<RpcDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
   return {
-    findMissingBlobs: (request, { signal }) => findMissingBlobs(parts, rpc, request, signal),
-    batchUpdateBlobs: (request, context) => batchUpdateBlobs(parts, request, batchCall(rpc, context)),
-    batchReadBlobs: (request, context) => batchReadBlobs(parts, rpc, request, batchCall(rpc, context)),
-    getTree: (request, { signal }) => walkTree(storeFor(parts, request.digestFunction), request, signal),
-    splitBlob: (request, { signal }) => splitBlob(parts, request, signal),
-    spliceBlob: (request, { signal }) => spliceBlob(parts, request, signal),
+    findMissingBlobs: (request, { signal }) => findMissingBlobs(deps, rpc, request, signal),
+    batchUpdateBlobs: (request, context) => batchUpdateBlobs(deps, request, batchCall(rpc, context)),
+    batchReadBlobs: (request, context) => batchReadBlobs(deps, rpc, request, batchCall(rpc, context)),
+    getTree: (request, { signal }) => walkTree(storeFor(deps, request.digestFunction), request, signal),
+    splitBlob: (request, { signal }) => splitBlob(deps, request, signal),
+    spliceBlob: (request, { signal }) => spliceBlob(deps, request, signal),
   };
 }
 
 export async function findMissingBlobs(
-  parts: GatewayReading,
+  deps: GatewayReading,
   lookups: Lookups,
   { blobDigests, digestFunction }: FindMissingBlobsRequest,
   signal: AbortSignal,
 ): Promise<{ missingBlobDigests: DigestMessage[] }> {
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const asked = { count: blobDigests.length, at: (index: number) => fromRemoteDigest(blobDigests[index]) };
   const missing = await missingIndexes({ ...lookups, store }, asked, signal);
   return { missingBlobDigests: missing.map((index) => blobDigests[index]!) };
@@ -58,11 +58,11 @@ export async function findMissingBlobs(
 
 /** Every blob has an outcome of its own. */
 export async function batchUpdateBlobs(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { requests, digestFunction }: BatchUpdateBlobsRequest,
   { signal, errors, held }: BatchCall,
 ) {
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const sizes = requests.map(({ digest, data, compressor }) =>
     compressor === Compressor_Value.IDENTITY ? data.length : Math.max(data.length, Number(digest?.sizeBytes ?? 0)),
   );
@@ -115,12 +115,12 @@ function refusal(error: unknown): CairnError {
 }
 
 export async function batchReadBlobs(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { lookups }: Pick<Lookups, 'lookups'>,
   { digests, digestFunction }: BatchReadBlobsRequest,
   call: BatchCall,
 ) {
-  const reading = { store: storeFor(parts, digestFunction), lookups };
+  const reading = { store: storeFor(deps, digestFunction), lookups };
   const asked = digests.map((digest): Planned => {
     try {
       return fromRemoteDigest(digest);

@@ -11,7 +11,7 @@ import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import { openPart } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
-import type { RpcParts } from '../../rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
@@ -20,12 +20,12 @@ import { type BlobResource, parseResourceName } from './resource-name.js';
 import { compressed, compressedBound, decompressed, refuseWithoutZstd } from './zstd.js';
 
 export function byteStreamService(
-  parts: GatewayReading,
-  flow: Pick<RpcParts, 'budget' | 'clock'>,
+  deps: GatewayReading,
+  flow: Pick<RpcDeps, 'budget' | 'clock'>,
 ): ServiceImpl<typeof ByteStream> {
   return {
     async *read(request, { signal }) {
-      const { handle, range, isCompressed } = await openResource(parts, request);
+      const { handle, range, isCompressed } = await openResource(deps, request);
       const blocks = blobBlocks(handle, range, signal, flow);
       for await (const block of isCompressed ? compressed(blocks) : blocks) {
         for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
@@ -38,7 +38,7 @@ export function byteStreamService(
       const messages = untilAborted(requests, signal);
       const { value: first } = await messages.next();
       const resource = uploadedResource(first);
-      return writeResource(parts, resource, new WrittenData(first!, messages, resource), signal);
+      return writeResource(deps, resource, new WrittenData(first!, messages, resource), signal);
     },
 
     /** A client that is told of a part would have to be able to go on from there: some that exist fail at that. */
@@ -58,7 +58,7 @@ interface OpenedResource {
 
 /** Opens what is to be read; the caller has to close it. `not_found`, `out_of_range`. */
 export async function openResource(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { resourceName, readOffset, readLimit }: ReadRequest,
 ): Promise<OpenedResource> {
   const { digestFunction, digest, isCompressed } = parseResourceName(resourceName, 'read');
@@ -68,7 +68,7 @@ export async function openResource(
   if (readOffset < 0n || readLimit < 0n) throw new CairnError('out_of_range', 'a range does not begin before its blob');
   const rest = BigInt(digest.size) - readOffset;
   const length = readLimit === 0n || readLimit > rest ? undefined : readLimit;
-  const part = await openPart(storeFor(parts, digestFunction), { digest, range: { start: readOffset, length } });
+  const part = await openPart(storeFor(deps, digestFunction), { digest, range: { start: readOffset, length } });
   return { isCompressed, ...part };
 }
 
@@ -91,7 +91,7 @@ interface WriteAnswer {
 }
 
 export async function writeResource(
-  parts: GatewayReading,
+  deps: GatewayReading,
   resource: BlobResource,
   data: ChunkSource,
   signal: AbortSignal,
@@ -99,7 +99,7 @@ export async function writeResource(
   const { digest, isCompressed } = resource;
   const blob = isCompressed ? decompressed(data, digest) : data;
   try {
-    return await storeUnlessPresent(parts, resource, blob, signal);
+    return await storeUnlessPresent(deps, resource, blob, signal);
   } catch (error) {
     // An error in the caller's messages tells more than the error that the store makes of it.
     throw data.failure ?? error;
@@ -108,12 +108,12 @@ export async function writeResource(
 
 /** `bytes` must not change afterwards. */
 export async function storeUnlessPresent(
-  parts: GatewayReading,
+  deps: GatewayReading,
   { digestFunction, digest, isCompressed }: BlobResource,
   bytes: BlobSource,
   signal: AbortSignal,
 ): Promise<WriteAnswer> {
-  const store = storeFor(parts, digestFunction);
+  const store = storeFor(deps, digestFunction);
   const [present] = await store.stat([digest.hash], { kept: true });
   if (present?.size !== digest.size) await orFinalRefusal(store.write(bytes, { expect: digest, signal }));
   // Clients expect different numbers for compressed bytes, but all know this one, which says that the blob is here.

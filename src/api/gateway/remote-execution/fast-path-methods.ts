@@ -63,10 +63,10 @@ function answerToWrite(answer: MessageInitShape<typeof WriteResponseSchema>): Ui
   return [envelopeOf(toBinary(WriteResponseSchema, create(WriteResponseSchema, answer)))];
 }
 
-export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMethod[] {
+export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMethod[] {
   const read: Serve = async (_parts, call, messages) => {
     const request = await messages.only('server-streaming', readReadRequest);
-    const opened = await openResource(parts, request);
+    const opened = await openResource(deps, request);
     if (!opened.isCompressed) return answerWithPart(call, opened, readDataTag);
     const blocks = blobBlocks(opened.handle, opened.range, call.signal, call.memory);
     for await (const piece of compressed(blocks)) await call.send(messagesOf(piece, readDataTag));
@@ -78,14 +78,14 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
     const resource = uploadedResource(first);
     if (isWhole(first!, resource)) {
       // Copied, since the memory of the message is used again.
-      return answerToWrite(await storeUnlessPresent(parts, resource, first!.data.slice(), call.signal));
+      return answerToWrite(await storeUnlessPresent(deps, resource, first!.data.slice(), call.signal));
     }
     const sent = sentDigest(resource);
     const batches = new BatchBuffers(sent.size, call.memory);
     try {
       const begun = { ...writeRequests, first: first!.data.slice() };
       const chunks = new UploadChunks(messages, sent, batches, begun);
-      return answerToWrite(await writeResource(parts, resource, chunks.source, call.signal));
+      return answerToWrite(await writeResource(deps, resource, chunks.source, call.signal));
     } finally {
       batches.close();
     }
@@ -94,10 +94,10 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
     const question = await messages.only('unary', readFindMissing);
     try {
       if (!(question instanceof RemoteDigestList)) {
-        const answer = await findMissingBlobs(parts, lookups, question, call.signal);
+        const answer = await findMissingBlobs(deps, lookups, question, call.signal);
         return [envelopeOf(toBinary(FindMissingBlobsResponseSchema, create(FindMissingBlobsResponseSchema, answer)))];
       }
-      const asked = { ...lookups, store: storeFor(parts, question.digestFunction) };
+      const asked = { ...lookups, store: storeFor(deps, question.digestFunction) };
       const missing = await missingIndexes(asked, question, call.signal);
       return [await question.encode(missing, nothing, () => lookups.lookups.take(lookupsPerStep))];
     } finally {
@@ -106,7 +106,7 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
   };
   const tellResult: Serve = async (_parts, call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
-    return [envelopeOf((await getActionResult(parts, request, call)).bytes)];
+    return [envelopeOf((await getActionResult(deps, request, call)).bytes)];
   };
   const storage = ContentAddressableStorage.method;
   const unary: readonly (readonly [DescMethodUnary, Serve])[] = [
@@ -114,11 +114,11 @@ export function remoteMethods(parts: GatewayReading, lookups: Lookups): LaneMeth
     [storage.findMissingBlobs, findMissing],
     [
       storage.batchUpdateBlobs,
-      laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(parts, request, call)),
+      laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
     ],
     [
       storage.batchReadBlobs,
-      laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(parts, lookups, request, call)),
+      laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
     ],
   ];
   return [

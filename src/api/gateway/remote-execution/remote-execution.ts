@@ -11,8 +11,8 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
-import type { RpcParts } from '../../rpc/call/rpc-deps.js';
-import type { GatewayParts } from '../gateway-deps.js';
+import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';
@@ -38,13 +38,13 @@ const capabilities = {
   highApiVersion: { major: 2, minor: 12 },
 };
 
-export function addRemoteExecution(router: ConnectRouter, parts: GatewayParts, rpc: RpcParts): void {
+export function addRemoteExecution(router: ConnectRouter, deps: GatewayDeps, rpc: RpcDeps): void {
   router
     .service(Capabilities, { getCapabilities: () => capabilities })
     .service(ActionCache, {
-      getActionResult: async (request, context) => (await getActionResult(parts, request, context)).message,
-      updateActionResult: (request) => updateActionResult(parts, request),
+      getActionResult: async (request, context) => (await getActionResult(deps, request, context)).message,
+      updateActionResult: (request) => updateActionResult(deps, request),
     })
-    .service(ContentAddressableStorage, blobStorageService(parts, rpc))
-    .service(ByteStream, byteStreamService(parts, rpc));
+    .service(ContentAddressableStorage, blobStorageService(deps, rpc))
+    .service(ByteStream, byteStreamService(deps, rpc));
 }

@@ -17,7 +17,7 @@ import { readBody } from '../../http/request-body.js';
 import { type AnswerHeaders, jsonAnswer } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
-import type { GatewayParts } from '../gateway-deps.js';
+import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 
 /** What a task's headers say, by the names under which it is kept. */
@@ -29,7 +29,7 @@ const keptHeaders = {
 
 const Hashes = Type.Object({ hashes: Type.Array(Type.String(), { maxItems: limits.keysAskedForCountMax }) });
 
-export function turborepoRoutes(parts: GatewayParts): Route[] {
+export function turborepoRoutes(deps: GatewayDeps): Route[] {
   const nameOf = ({ query }: Exchange, key: string) => {
     const team = query.get('slug') ?? query.get('teamId') ?? '';
     return { namespace: `turbo/${team}`, key };
@@ -58,7 +58,7 @@ export function turborepoRoutes(parts: GatewayParts): Route[] {
           need: 'read',
           async handle(exchange) {
             const { hashes } = await readJson(exchange, Hashes);
-            return jsonAnswer(200, await describeMany(parts, hashes, (hash) => nameOf(exchange, hash)));
+            return jsonAnswer(200, await describeMany(deps, hashes, (hash) => nameOf(exchange, hash)));
           },
         },
       },
@@ -68,12 +68,12 @@ export function turborepoRoutes(parts: GatewayParts): Route[] {
       methods: {
         GET: {
           need: 'read',
-          handle: (exchange, hash) => readValue(parts, exchange, nameOf(exchange, hash), { headersOf }),
+          handle: (exchange, hash) => readValue(deps, exchange, nameOf(exchange, hash), { headersOf }),
         },
         PUT: {
           need: 'write',
           async handle(exchange, hash) {
-            const written = writeValue(parts, exchange, nameOf(exchange, hash), detailsOf(exchange));
+            const written = writeValue(deps, exchange, nameOf(exchange, hash), detailsOf(exchange));
             await written.catch((error: Error) => refuseWhenFull(exchange, error));
             return jsonAnswer(200, { urls: [] });
           },
@@ -104,7 +104,7 @@ function headersOf(details: Reference['details']): AnswerHeaders {
 }
 
 async function describeMany(
-  { notes, blobs }: GatewayParts,
+  { notes, blobs }: GatewayDeps,
   hashes: readonly string[],
   nameOf: (hash: string) => Parameters<typeof readReference>[1],
 ): Promise<Record<string, unknown>> {

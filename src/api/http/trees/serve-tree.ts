@@ -17,14 +17,14 @@ import { callNodes } from '../../trees/tree-nodes.js';
 import { answerByCondition } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
 import { passivePage } from '../passive-page.js';
-import { immutableHeaders, type ReadBlobParts, serveBlob } from '../read-blob.js';
+import { immutableHeaders, type ReadBlobDeps, serveBlob } from '../read-blob.js';
 import { type Answer, type AnswerHeaders, jsonAnswer, piecesOf } from '../response.js';
 import { dispositionOf } from '../v1/download-file.js';
 import { archiveBytes, archiveItems, archiveVersion } from './tree-archive.js';
 import { listDirectory } from './tree-listing.js';
 import { parseName, parseTreePath } from './tree-path.js';
 
-export interface ServeTreeParts extends ReadBlobParts {
+export interface ServeTreeDeps extends ReadBlobDeps {
   /** Undefined where there is no metadata. */
   readonly treeNames?: Pick<TreeNames, 'find'> | undefined;
 }
@@ -40,7 +40,7 @@ interface ServedTree {
 }
 
 /** `segment` is a digest, or `@` and a name, as it stands in the URL. */
-async function findTree({ treeNames }: ServeTreeParts, exchange: Exchange, segment: string): Promise<ServedTree> {
+async function findTree({ treeNames }: ServeTreeDeps, exchange: Exchange, segment: string): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
     return { root, segment: hashHex(root), title: hashHex(root), headers: passivePage };
@@ -53,20 +53,20 @@ async function findTree({ treeNames }: ServeTreeParts, exchange: Exchange, segme
 
 /** `path` is what follows the segment of the tree in the URL. */
 export async function serveTree(
-  parts: ServeTreeParts,
+  deps: ServeTreeDeps,
   exchange: Exchange,
   segment: string,
   path: string,
 ): Promise<Answer> {
-  const tree = await findTree(parts, exchange, segment);
+  const tree = await findTree(deps, exchange, segment);
   const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
-  const reader = await TreeReader.open(callNodes(parts.store, exchange.signal), root);
+  const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), root);
   const place = await findPlace(reader, names);
   if (place === undefined) throw nothingAt(names);
   if (place.kind === 'file') {
     if (endsInSlash) throw nothingAt(names);
-    return serveFile(parts, exchange, tree, place, names.at(-1)!);
+    return serveFile(deps, exchange, tree, place, names.at(-1)!);
   }
   if (!endsInSlash) {
     // Without the slash, a browser would resolve relative links of the page against the directory above. The location is
@@ -75,7 +75,7 @@ export async function serveTree(
     return { status: 308, headers: { ...tree.headers, location } };
   }
   const index = await findPlace(reader, [...place.names, 'index.html']);
-  if (index?.kind === 'file') return serveFile(parts, exchange, tree, index, 'index.html');
+  if (index?.kind === 'file') return serveFile(deps, exchange, tree, index, 'index.html');
   const tag = `"listing-${listingVersion}-${hashHex(root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
   const unmodified = answerByCondition(exchange, tag, headers);
@@ -86,13 +86,13 @@ export async function serveTree(
 const listingVersion = 1;
 
 function serveFile(
-  parts: ReadBlobParts,
+  deps: ReadBlobDeps,
   exchange: Exchange,
   { headers }: ServedTree,
   file: FileItem,
   name: string,
 ): Promise<Answer> {
-  return serveBlob(parts, exchange, file.digest.hash, {
+  return serveBlob(deps, exchange, file.digest.hash, {
     contentType: contentTypeOf(name),
     headers,
     size: file.digest.size,
@@ -112,10 +112,10 @@ function nothingAt(names: readonly string[]): CairnError {
  * The archive begins only when all blobs of the tree are here: asking the store for each is cheap beside sending them. A blob
  * that is deleted later breaks the answer off.
  */
-export async function serveTreeArchive(parts: ServeTreeParts, exchange: Exchange, segment: string): Promise<Answer> {
-  const { store } = parts;
+export async function serveTreeArchive(deps: ServeTreeDeps, exchange: Exchange, segment: string): Promise<Answer> {
+  const { store } = deps;
   const { signal } = exchange;
-  const { root, title, headers: treeHeaders } = await findTree(parts, exchange, segment);
+  const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment);
   const reader = await TreeReader.open(callNodes(store, signal), root);
   const tag = `"tar-${archiveVersion}-${hashHex(root)}"`;
   const headers = {

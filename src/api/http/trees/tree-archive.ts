@@ -12,7 +12,7 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
-import { ReadAhead, type ReadAheadParts } from '../../flow/read-ahead.js';
+import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
 
 /** Goes up when the same tree makes other bytes than before. */
 export const archiveVersion = 1;
@@ -25,7 +25,7 @@ export async function* archiveItems(
   store: BlobStore,
   items: AsyncIterable<TreeItem>,
   signal: AbortSignal,
-  memory: ReadAheadParts,
+  memory: ReadAheadDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const archive = pack();
   // The loop below throws the errors of the archive; a stream without a listener for them would end the process.
@@ -157,7 +157,7 @@ async function* openAhead(
   store: BlobStore,
   items: AsyncIterable<TreeItem>,
   signal: AbortSignal,
-  memory: ReadAheadParts,
+  memory: ReadAheadDeps,
 ): AsyncGenerator<OpenEntry, void, undefined> {
   const source = items[Symbol.asyncIterator]();
   const waiting: Waiting[] = [];
@@ -186,7 +186,7 @@ function beginOpening(
   store: BlobStore,
   item: TreeItem,
   signal: AbortSignal,
-  memory: ReadAheadParts,
+  memory: ReadAheadDeps,
 ): Promise<OpenFile> | undefined {
   if (item.kind !== 'file' || item.digest.size === 0) return undefined;
   const opening = openFile(store, item.digest, signal, memory);
@@ -199,7 +199,7 @@ async function openFile(
   store: BlobStore,
   digest: Digest,
   signal: AbortSignal,
-  { budget, clock }: ReadAheadParts,
+  { budget, clock }: ReadAheadDeps,
 ): Promise<OpenFile> {
   const handle = await store.open(digest.hash);
   if (handle?.digest.size !== digest.size) {

@@ -4,16 +4,16 @@ import { jsonAnswer } from '../response.js';
 import type { Route } from '../router.js';
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';
-import { type ClusterRoutesParts, clusterRoutes } from './cluster-routes.js';
-import { type FileRoutesParts, fileRoutes } from './file-routes.js';
+import { type ClusterRoutesDeps, clusterRoutes } from './cluster-routes.js';
+import { type FileRoutesDeps, fileRoutes } from './file-routes.js';
 import { openApiDocument } from './openapi.js';
 import { tusRoutes } from './tus-routes.js';
-import { type UploadRoutesParts, uploadRoutes } from './upload-routes.js';
+import { type UploadRoutesDeps, uploadRoutes } from './upload-routes.js';
 
-export type ApiV1Parts = ClusterRoutesParts & FileRoutesParts & UploadRoutesParts;
+export type ApiV1Deps = ClusterRoutesDeps & FileRoutesDeps & UploadRoutesDeps;
 
-export function apiV1Routes(parts: ApiV1Parts): Route[] {
-  const routes = [...batchRoutes(parts), ...fileRoutes(parts), ...uploadRoutes(parts), ...clusterRoutes(parts)];
+export function apiV1Routes(deps: ApiV1Deps): Route[] {
+  const routes = [...batchRoutes(deps), ...fileRoutes(deps), ...uploadRoutes(deps), ...clusterRoutes(deps)];
   routes.push(
     apiRoute({
       method: 'GET',
@@ -24,6 +24,6 @@ export function apiV1Routes(parts: ApiV1Parts): Route[] {
       handle: () => jsonAnswer(200, document),
     }),
   );
-  const document = openApiDocument(routes, parts.version);
-  return [...routerRows(routes), ...tusRoutes(parts)];
+  const document = openApiDocument(routes, deps.version);
+  return [...routerRows(routes), ...tusRoutes(deps)];
 }

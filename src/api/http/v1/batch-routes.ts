@@ -12,7 +12,7 @@ import type { Exchange } from '../exchange.js';
 import { type Answer, piecesOf } from '../response.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
-import type { FileRoutesParts } from './file-routes.js';
+import type { FileRoutesDeps } from './file-routes.js';
 import { storedFile, storedFileData } from './file-shapes.js';
 import { inlineManifest } from './inline-manifest.js';
 import { type FilePart, noSuchPart, readFileParts } from './multipart-body.js';
@@ -30,7 +30,7 @@ const refused = Type.Object({ file_name: Type.String(), ...errorBody.properties 
 type Result = Static<typeof uploaded> | Static<typeof refused>;
 type IfExists = 'version' | 'fail' | undefined;
 
-export function batchRoutes({ files, cluster, random }: FileRoutesParts): ApiRoute[] {
+export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'POST',

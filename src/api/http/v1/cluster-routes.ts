@@ -26,7 +26,7 @@ import { resolvePage } from '../../../names/file/page.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { count, oneOf, pageData, pageQuery, time } from './schemas.js';
 
-export interface ClusterRoutesParts {
+export interface ClusterRoutesDeps {
   readonly cluster: Cluster;
   readonly health: Pick<ClusterHealthSource, 'report'>;
   readonly kv: Pick<KvStore, 'status'>;
@@ -127,12 +127,12 @@ const rebalance = Type.Object(
 
 const raftStates = { leader: 'Leader', follower: 'Follower', candidate: 'Candidate', learner: 'Learner' } as const;
 
-export function clusterRoutes(parts: ClusterRoutesParts): ApiRoute[] {
-  return [...statusRoutes(parts), ...nodeRoutes(parts.cluster), ...workRoutes(parts.cluster)];
+export function clusterRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
+  return [...statusRoutes(deps), ...nodeRoutes(deps.cluster), ...workRoutes(deps.cluster)];
 }
 
-function statusRoutes(parts: ClusterRoutesParts): ApiRoute[] {
-  const { cluster, kv, version, files } = parts;
+function statusRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
+  const { cluster, kv, version, files } = deps;
   return [
     apiRoute({
       method: 'GET',
@@ -140,7 +140,7 @@ function statusRoutes(parts: ClusterRoutesParts): ApiRoute[] {
       need: 'read',
       summary: 'What is wrong in the whole cluster, and what helps; needs no quorum',
       data: health,
-      handle: async () => healthData(await parts.health.report()),
+      handle: async () => healthData(await deps.health.report()),
     }),
     apiRoute({
       method: 'GET',
@@ -149,7 +149,7 @@ function statusRoutes(parts: ClusterRoutesParts): ApiRoute[] {
       summary: 'The whole cluster in numbers',
       data: clusterStatus,
       async handle() {
-        const [info, counts, report] = await Promise.all([cluster.info(), files.counts(), parts.health.report()]);
+        const [info, counts, report] = await Promise.all([cluster.info(), files.counts(), deps.health.report()]);
         return clusterData(info, counts, report, version);
       },
     }),

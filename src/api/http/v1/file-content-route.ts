@@ -6,13 +6,13 @@ import { type ApiRoute, apiRoute } from './api-route.js';
 import { downloadFile } from './download-file.js';
 import { versionQuery } from './schemas.js';
 
-export interface FileContentParts {
+export interface FileContentDeps {
   readonly files: Pick<FileService, 'open'>;
   /** Makes boundaries between parts of answers. */
   readonly random: Random;
 }
 
-export function fileContentRoute({ files, random }: FileContentParts): ApiRoute {
+export function fileContentRoute({ files, random }: FileContentDeps): ApiRoute {
   return apiRoute({
     method: 'GET',
     path: '/api/v1/files/{file_id}',

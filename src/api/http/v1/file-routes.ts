@@ -23,7 +23,7 @@ import { fileUploadRoute } from './file-upload-route.js';
 import { chunksQuery, count, ifExistsQuery, pageData, pageQuery, version, versionQuery } from './schemas.js';
 import { whenFile } from './when-file.js';
 
-export interface FileRoutesParts {
+export interface FileRoutesDeps {
   readonly files: FileService;
   readonly cluster: Pick<Cluster, 'refuseWrites' | 'copyCount'>;
   /** Makes boundaries between parts of answers. */
@@ -39,11 +39,11 @@ const keepRule = {
 };
 const folder = Type.Object({ folder_name: Type.String() }, { $id: 'Folder' });
 
-export function fileRoutes(parts: FileRoutesParts): ApiRoute[] {
-  return [...collectionRoutes(parts), ...contentRoutes(parts), ...versionRoutes(parts)];
+export function fileRoutes(deps: FileRoutesDeps): ApiRoute[] {
+  return [...collectionRoutes(deps), ...contentRoutes(deps), ...versionRoutes(deps)];
 }
 
-function collectionRoutes({ files, cluster }: FileRoutesParts): ApiRoute[] {
+function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
   return [
     fileUploadRoute({ files, cluster }),
     apiRoute({
@@ -102,7 +102,7 @@ function collectionRoutes({ files, cluster }: FileRoutesParts): ApiRoute[] {
   ];
 }
 
-function contentRoutes({ files, cluster, random }: FileRoutesParts): ApiRoute[] {
+function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
   return [
     fileContentRoute({ files, random }),
     apiRoute({
@@ -139,7 +139,7 @@ function contentRoutes({ files, cluster, random }: FileRoutesParts): ApiRoute[] 
   ];
 }
 
-function versionRoutes({ files, cluster }: FileRoutesParts): ApiRoute[] {
+function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'GET',

@@ -13,13 +13,13 @@ import { readOnlyFilePart } from './multipart-body.js';
 import { ifExistsQuery } from './schemas.js';
 import { whenFile } from './when-file.js';
 
-export interface FileUploadParts {
+export interface FileUploadDeps {
   readonly files: Pick<FileService, 'upload'>;
   /** Refuses before the body is read. Without it `files` refuses. */
   readonly cluster?: Pick<Cluster, 'refuseWrites'>;
 }
 
-export function fileUploadRoute({ files, cluster }: FileUploadParts): ApiRoute {
+export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
   return apiRoute({
     method: 'POST',
     path: '/api/v1/files',

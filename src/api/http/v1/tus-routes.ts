@@ -11,7 +11,7 @@ import { type Answer, Refusal } from '../response.js';
 import type { Route } from '../router.js';
 import { wantedCopies } from '../write-blob.js';
 import { copiesMetadata, TusStore } from './tus-store.js';
-import type { UploadRoutesParts } from './upload-routes.js';
+import type { UploadRoutesDeps } from './upload-routes.js';
 
 const path = '/api/v1/tus';
 const version = '1.0.0';
@@ -19,7 +19,7 @@ const version = '1.0.0';
 /** The upload sessions themselves make sure that only one request at a time appends to them. */
 const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async () => {} }) };
 
-export function tusRoutes({ uploads, cluster }: UploadRoutesParts): Route[] {
+export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
   const store = new TusStore(uploads);
   const failures = new WeakMap<object, unknown>();
   const server = new Server({

@@ -17,7 +17,7 @@ import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes
 import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
 import { whenFile } from './when-file.js';
 
-export interface UploadRoutesParts {
+export interface UploadRoutesDeps {
   readonly uploads: UploadSessions;
   readonly cluster: Pick<Cluster, 'refuseWrites'>;
 }
@@ -41,11 +41,11 @@ const uploadSession = Type.Object(
   { $id: 'UploadSession' },
 );
 
-export function uploadRoutes(parts: UploadRoutesParts): ApiRoute[] {
-  return [...sessionRoutes(parts), ...partRoutes(parts)];
+export function uploadRoutes(deps: UploadRoutesDeps): ApiRoute[] {
+  return [...sessionRoutes(deps), ...partRoutes(deps)];
 }
 
-function sessionRoutes({ uploads, cluster }: UploadRoutesParts): ApiRoute[] {
+function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'POST',
@@ -102,7 +102,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesParts): ApiRoute[] {
   ];
 }
 
-function partRoutes({ uploads, cluster }: UploadRoutesParts): ApiRoute[] {
+function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   return [
     apiRoute({
       method: 'GET',

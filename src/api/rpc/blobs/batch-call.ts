@@ -4,7 +4,7 @@ import { Code, type HandlerContext } from '@connectrpc/connect';
 import type { ErrorContext } from '../../common/error-map.js';
 import type { HeldBytes } from '../../flow/held-bytes.js';
 import { callStateKey } from '../call/call-state.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 
 export interface BatchCall {
   readonly signal: AbortSignal;
@@ -16,7 +16,7 @@ export interface BatchCall {
   readonly held: Pick<HeldBytes, 'take'> | undefined;
 }
 
-export function batchCall({ logger }: Pick<RpcParts, 'logger'>, context: HandlerContext): BatchCall {
+export function batchCall({ logger }: Pick<RpcDeps, 'logger'>, context: HandlerContext): BatchCall {
   const method = `${context.service.typeName}/${context.method.name}`;
   const { id: callId = '', held } = context.values.get(callStateKey) ?? {};
   return {

@@ -15,7 +15,7 @@ import { fromDigestMessage } from './digest-message.js';
 import { itemFailure, itemSuccess } from './item-status.js';
 import { refuseTooMany } from './missing-digests.js';
 
-export interface BatchReadParts {
+export interface BatchReadDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
   /** The look-ups that all calls together make in one turn of the event loop. */
   readonly lookups: TurnBudget;
@@ -42,13 +42,13 @@ const bytesPerLookup = 2048;
 
 /** `too_large` for more than `batchItemsCountMax` digests; everything else is the status of an item. */
 export async function batchRead(
-  parts: BatchReadParts,
+  deps: BatchReadDeps,
   { digests }: BatchReadRequest,
   call: BatchCall,
 ): Promise<{ items: ReadItem[] }> {
   refuseTooMany(digests.length, limits.batchItemsCountMax, 'digests');
-  const plan = await planBatch(parts, digests.map(parse), call);
-  return batchReadAnswer(digests, await readPlanned(parts, plan, call));
+  const plan = await planBatch(deps, digests.map(parse), call);
+  return batchReadAnswer(digests, await readPlanned(deps, plan, call));
 }
 
 /** The answer, in which every digest is repeated. */
@@ -67,7 +67,7 @@ export function batchReadAnswer(
 
 /** Replaces digests whose blobs are missing, or do not fit, by errors. `overloaded` when all calls together hold too much. */
 export async function planBatch(
-  { store }: Pick<BatchReadParts, 'store'>,
+  { store }: Pick<BatchReadDeps, 'store'>,
   asked: readonly Planned[],
   { json, held }: BatchCall,
 ): Promise<Planned[]> {
@@ -78,7 +78,7 @@ export async function planBatch(
 
 /** For each item its bytes, or what went wrong. Where an item has a room, its bytes are read into that. */
 export function readPlanned(
-  { store, lookups }: BatchReadParts,
+  { store, lookups }: BatchReadDeps,
   plan: readonly Planned[],
   call: BatchCall,
   rooms: readonly Uint8Array[] = [],
@@ -97,7 +97,7 @@ export function readPlanned(
 }
 
 /** Replaces digests whose blobs are missing by errors. */
-export async function findBlobs(store: BatchReadParts['store'], asked: readonly Planned[]): Promise<Planned[]> {
+export async function findBlobs(store: BatchReadDeps['store'], asked: readonly Planned[]): Promise<Planned[]> {
   const wellFormed = asked.filter((item): item is Digest => !(item instanceof CairnError));
   const stats = await store.stat(wellFormed.map(({ hash }) => hash));
   const sizes = new Map(wellFormed.map((digest, index) => [digest, stats[index]?.size]));
@@ -128,7 +128,7 @@ function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
 }
 
 async function readWhole(
-  store: BatchReadParts['store'],
+  store: BatchReadDeps['store'],
   { hash, size }: Digest,
   room?: Uint8Array,
 ): Promise<Uint8Array> {

@@ -11,7 +11,7 @@ import type {
   BatchWriteResponse_Item,
   ItemStatus,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import type { BatchCall } from './batch-call.js';
 import { fromDigestMessage } from './digest-message.js';
 import { itemFailure, itemSuccess } from './item-status.js';
@@ -22,7 +22,7 @@ import { refuseTooMany } from './missing-digests.js';
  * is closed; everything else is the status of an item. A blob that is there already is a success.
  */
 export async function batchWrite(
-  { store, keptUntil }: Pick<RpcParts, 'store' | 'keptUntil'>,
+  { store, keptUntil }: Pick<RpcDeps, 'store' | 'keptUntil'>,
   { items, asParts, copiesMin }: BatchWriteRequest,
   { signal, errors }: BatchCall,
 ): Promise<BatchWritten> {

@@ -3,14 +3,14 @@
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
-import { ReadAhead, type ReadAheadParts } from '../../flow/read-ahead.js';
+import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
 
 /** Owns the handle, as `untilCanceled` does. */
 export async function* blobBlocks(
   handle: BlobHandle,
   range: ByteRange,
   signal: AbortSignal,
-  { budget, clock }: ReadAheadParts,
+  { budget, clock }: ReadAheadDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const blocks = new ReadAhead(handle, [range], signal, { budget, clock });
   const close = () => blocks.settle().then(() => handle.close());

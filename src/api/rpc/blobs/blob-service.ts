@@ -14,7 +14,7 @@ import { isLocalPeer } from '../../common/peer.js';
 import { concurrently } from '../call/concurrently.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { batchCall } from './batch-call.js';
 import { batchRead } from './batch-read.js';
 import { batchWrite } from './batch-write.js';
@@ -22,8 +22,8 @@ import { toDigestMessage } from './digest-message.js';
 import { findMissing, refuseTooMany } from './missing-digests.js';
 import { readSlice } from './read-slice.js';
 
-type Parts = Pick<
-  RpcParts,
+type Deps = Pick<
+  RpcDeps,
   | 'store'
   | 'keptUntil'
   | 'outboards'
@@ -36,24 +36,24 @@ type Parts = Pick<
   | 'scrub'
 >;
 
-export function blobService(parts: Parts): ServiceImpl<typeof BlobService> {
-  const { store } = parts;
+export function blobService(deps: Deps): ServiceImpl<typeof BlobService> {
+  const { store } = deps;
   return {
-    findMissing: (request, { signal }) => findMissing(parts, request, signal),
-    batchRead: (request, context) => batchRead(parts, request, batchCall(parts, context)),
-    batchWrite: (request, context) => batchWrite(parts, request, batchCall(parts, context)),
-    stat: (request, context) => statBlobs(parts, request, isLocalPeer(context), context.signal),
-    list: (request) => listBlobs(parts, request),
+    findMissing: (request, { signal }) => findMissing(deps, request, signal),
+    batchRead: (request, context) => batchRead(deps, request, batchCall(deps, context)),
+    batchWrite: (request, context) => batchWrite(deps, request, batchCall(deps, context)),
+    stat: (request, context) => statBlobs(deps, request, isLocalPeer(context), context.signal),
+    list: (request) => listBlobs(deps, request),
     async delete(request) {
       const { force, partsOnly } = request;
       return { deleted: await store.delete(hashesOf(request), { force, partsOnly: partsOnly || undefined }) };
     },
     async checkDelete(request) {
       const hashes = hashesOf(request);
-      await parts.refuseDeletion?.(hashes);
+      await deps.refuseDeletion?.(hashes);
       return { present: (await store.stat(hashes)).map((stat) => stat !== undefined) };
     },
-    readSlice: (request, context) => readSlice(parts, request, context),
+    readSlice: (request, context) => readSlice(deps, request, context),
   };
 }
 
@@ -62,7 +62,7 @@ function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest):
   return hashes.map(toHash);
 }
 
-async function statBlobs({ store, scrub }: Parts, request: StatRequest, isLocal: boolean, signal: AbortSignal) {
+async function statBlobs({ store, scrub }: Deps, request: StatRequest, isLocal: boolean, signal: AbortSignal) {
   const hashes = hashesOf(request);
   const stats = await store.stat(hashes, {
     kept: request.withoutParts || undefined,
@@ -84,13 +84,13 @@ async function statBlobs({ store, scrub }: Parts, request: StatRequest, isLocal:
   return { items };
 }
 
-async function localPathOf({ store }: Pick<Parts, 'store'>, hash: BlobHash): Promise<string | undefined> {
+async function localPathOf({ store }: Pick<Deps, 'store'>, hash: BlobHash): Promise<string | undefined> {
   const handle = await store.open(hash);
   await handle?.close();
   return handle?.localPath;
 }
 
-async function listBlobs({ store }: Parts, { pageSize, pageToken, after: start, partsOnly }: ListRequest) {
+async function listBlobs({ store }: Deps, { pageSize, pageToken, after: start, partsOnly }: ListRequest) {
   const count = pageCount(pageSize);
   const first = start.length === 0 ? undefined : toHash(start);
   const after = pageToken === '' ? first : toHash(decodePageToken(BlobService.typeName, pageToken));

@@ -6,12 +6,12 @@ import type { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.
 import { Protocol } from '../../../gen/zako/v1/net/net_pb.js';
 import { localEndpoint, toSocketAddress } from '../../common/peer.js';
 import { callerKey } from '../call/call-state.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { missingDigests } from './missing-digests.js';
 
-type Parts = Pick<
-  RpcParts,
+type Deps = Pick<
+  RpcDeps,
   | 'store'
   | 'keptUntil'
   | 'negotiateConcurrency'
@@ -22,13 +22,13 @@ type Parts = Pick<
   | 'recommendedConcurrency'
 >;
 
-export function casService(parts: Parts): ServiceImpl<typeof ContentAddressableStorage> {
+export function casService(deps: Deps): ServiceImpl<typeof ContentAddressableStorage> {
   return {
     /** One answer for each question, in order, also when nothing is missing: clients cannot tell silence from a slow server. */
     async *negotiateBlobs(requests, { signal }) {
       for await (const { blobDigests } of untilAborted(requests, signal)) {
-        const keptUntilMs = BigInt(parts.keptUntil?.() ?? 0);
-        yield { missingBlobDigests: await missingDigests(parts, blobDigests, signal), keptUntilMs };
+        const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
+        yield { missingBlobDigests: await missingDigests(deps, blobDigests, signal), keptUntilMs };
       }
     },
 
@@ -36,13 +36,13 @@ export function casService(parts: Parts): ServiceImpl<typeof ContentAddressableS
       if (!supportedProtocols.includes(Protocol.grpc)) {
         throw new CairnError('failed_precondition', 'none of the supported protocols is spoken here: grpc is');
       }
-      const endpoint = parts.advertise ?? localEndpoint(context);
-      const authToken = parts.tokens.issue();
-      parts.tokenHolders.hold(authToken, context.values.get(callerKey));
+      const endpoint = deps.advertise ?? localEndpoint(context);
+      const authToken = deps.tokens.issue();
+      deps.tokenHolders.hold(authToken, context.values.get(callerKey));
       return {
         ...(endpoint && { serverAddr: toSocketAddress(endpoint) }),
         authToken,
-        recommendedConcurrency: parts.recommendedConcurrency,
+        recommendedConcurrency: deps.recommendedConcurrency,
       };
     },
   };

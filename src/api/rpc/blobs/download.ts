@@ -8,17 +8,17 @@ import { limits } from '../../../base/limits.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { blobBlocks } from './blob-blocks.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export async function* download(
-  parts: Pick<RpcParts, 'store' | 'budget' | 'clock'>,
+  deps: Pick<RpcDeps, 'store' | 'budget' | 'clock'>,
   request: DownloadRequest,
   { signal }: Pick<HandlerContext, 'signal'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
-  const { handle, range } = await openPart(parts.store, partOf(request));
-  for await (const block of blobBlocks(handle, range, signal, parts)) {
+  const { handle, range } = await openPart(deps.store, partOf(request));
+  for await (const block of blobBlocks(handle, range, signal, deps)) {
     for (let start = 0; start < block.length; start += limits.downloadMessageBytesMax) {
       yield { data: block.subarray(start, start + limits.downloadMessageBytesMax) };
     }

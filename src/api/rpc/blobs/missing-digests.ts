@@ -10,11 +10,11 @@ import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest
 import { concurrently } from '../call/concurrently.js';
 import { fromDigestMessage } from './digest-message.js';
 
-export interface MissingDigestsParts extends LookupParts {
+export interface MissingDigestsDeps extends LookupDeps {
   readonly store: BlobStore;
 }
 
-export interface LookupParts {
+export interface LookupDeps {
   readonly store: Pick<BlobStore, 'stat'>;
   /** Slices looked up at once. */
   readonly negotiateConcurrency: number;
@@ -43,23 +43,23 @@ export interface FoundMissing {
 
 /** What is missing, as `missingDigests` says it, and until when the other blobs stay. */
 export async function findMissing(
-  parts: MissingDigestsParts & { readonly keptUntil?: (() => number) | undefined },
+  deps: MissingDigestsDeps & { readonly keptUntil?: (() => number) | undefined },
   { digests, ...options }: MissingOptions & { readonly digests: readonly DigestMessage[] },
   signal: AbortSignal,
 ): Promise<FoundMissing> {
-  const keptUntilMs = BigInt(parts.keptUntil?.() ?? 0);
-  return { missing: await missingDigests(parts, digests, signal, options), keptUntilMs };
+  const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
+  return { missing: await missingDigests(deps, digests, signal, options), keptUntilMs };
 }
 
 /** The digests whose blobs are missing, in the order asked, each once. Fails as `missingIndexes` does. */
 export async function missingDigests(
-  parts: MissingDigestsParts,
+  deps: MissingDigestsDeps,
   asked: readonly DigestMessage[],
   signal: AbortSignal,
   options?: MissingOptions,
 ): Promise<DigestMessage[]> {
   const digests = { count: asked.length, at: (index: number) => fromDigestMessage(asked[index]) };
-  const missing = await missingIndexes(parts, digests, signal, options);
+  const missing = await missingIndexes(deps, digests, signal, options);
   return missing.map((index) => asked[index]!);
 }
 
@@ -68,7 +68,7 @@ export async function missingDigests(
  * match. `invalid_argument` for a malformed digest, `too_large` for more than `digestsPerRequestCountMax`.
  */
 export async function missingIndexes(
-  { store, negotiateConcurrency, lookups }: LookupParts,
+  { store, negotiateConcurrency, lookups }: LookupDeps,
   asked: AskedDigests,
   signal: AbortSignal,
   { asParts, copiesMin }: MissingOptions = {},
@@ -95,7 +95,7 @@ export async function missingIndexes(
 
 /** Answers only indexes: the garbage collector would copy all missing digests while other slices are looked up. */
 async function missingInSlice(
-  store: LookupParts['store'],
+  store: LookupDeps['store'],
   asked: AskedDigests,
   start: number,
   end: number,

@@ -5,19 +5,19 @@ import { formatHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ReadSliceRequest } from '../../../gen/cairn/v1/blob_service_pb.js';
-import type { ReadAheadParts } from '../../flow/read-ahead.js';
+import type { ReadAheadDeps } from '../../flow/read-ahead.js';
 import { SlicePieces } from '../../flow/slice-pieces.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { untilCanceled } from './blob-blocks.js';
 
-type Parts = Pick<RpcParts, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadParts, 'recycles'>;
+type Deps = Pick<RpcDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'recycles'>;
 
 export async function* readSlice(
-  parts: Parts,
+  deps: Deps,
   request: ReadSliceRequest,
   { signal }: Pick<HandlerContext, 'signal'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {
-  for await (const piece of untilCanceled(await openSlice(parts, request, signal), signal)) {
+  for await (const piece of untilCanceled(await openSlice(deps, request, signal), signal)) {
     for (let start = 0; start < piece.length; start += limits.downloadMessageBytesMax) {
       yield { data: piece.subarray(start, start + limits.downloadMessageBytesMax) };
     }
@@ -25,12 +25,12 @@ export async function* readSlice(
 }
 
 /** The caller closes the pieces. */
-export async function openSlice(parts: Parts, request: ReadSliceRequest, signal: AbortSignal): Promise<SlicePieces> {
+export async function openSlice(deps: Deps, request: ReadSliceRequest, signal: AbortSignal): Promise<SlicePieces> {
   const hash = toHash(request.hash);
-  const handle = await parts.store.open(hash);
+  const handle = await deps.store.open(hash);
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
   // Behind the end of the blob it does not matter where a range begins or ends, so these may be rounded.
   const start = Number(request.start);
   const end = request.length === undefined ? handle.digest.size : start + Number(request.length);
-  return SlicePieces.open(handle, { start, end }, signal, parts);
+  return SlicePieces.open(handle, { start, end }, signal, deps);
 }

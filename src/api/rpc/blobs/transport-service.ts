@@ -2,15 +2,15 @@
 
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { download } from './download.js';
 import { upload } from './upload.js';
 
 export function transportService(
-  parts: Pick<RpcParts, 'store' | 'keptUntil' | 'budget' | 'clock'>,
+  deps: Pick<RpcDeps, 'store' | 'keptUntil' | 'budget' | 'clock'>,
 ): ServiceImpl<typeof Transport> {
   return {
-    download: (request, context) => download(parts, request, context),
-    upload: (requests, context) => upload(parts, requests, context),
+    download: (request, context) => download(deps, request, context),
+    upload: (requests, context) => upload(deps, requests, context),
   };
 }

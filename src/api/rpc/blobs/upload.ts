@@ -7,11 +7,11 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { fromDigestMessage } from './digest-message.js';
 
-export type UploadParts = Pick<RpcParts, 'store' | 'keptUntil'>;
+export type UploadDeps = Pick<RpcDeps, 'store' | 'keptUntil'>;
 
 interface Uploaded {
   readonly committedSize: bigint;
@@ -24,7 +24,7 @@ interface Uploaded {
  * to another succeeds. The signal ends the write.
  */
 export async function upload(
-  parts: UploadParts,
+  deps: UploadDeps,
   requests: AsyncIterable<UploadRequest>,
   { signal }: Pick<HandlerContext, 'signal'>,
 ): Promise<Uploaded> {
@@ -32,7 +32,7 @@ export async function upload(
   const { value: first } = await messages.next();
   const digest = declaredDigest(first);
   const chunks = new ChunkMessages(messages, digest);
-  return writeUpload(parts, digest, chunks, { signal, ...wishesOf(first) });
+  return writeUpload(deps, digest, chunks, { signal, ...wishesOf(first) });
 }
 
 /** What the first message says of how the blob is to be kept. */
@@ -46,7 +46,7 @@ export interface ChunkSource extends AsyncIterable<Uint8Array> {
 }
 
 export async function writeUpload(
-  { store, keptUntil }: UploadParts,
+  { store, keptUntil }: UploadDeps,
   digest: Digest,
   chunks: ChunkSource,
   { signal, part, copiesMin }: Pick<WriteOptions, 'signal' | 'part' | 'copiesMin'>,

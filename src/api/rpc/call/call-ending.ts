@@ -5,20 +5,20 @@ import { CairnError } from '../../../base/errors.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { toConnectError } from '../../common/error-map.js';
 import { type CallState, codeName } from './call-state.js';
-import type { RpcParts } from './rpc-deps.js';
+import type { RpcDeps } from './rpc-deps.js';
 
 /** The part of an AbortSignal that tells whether and why a call has to end. */
 export type CallSignal = Pick<AbortSignal, 'aborted' | 'reason'>;
 
 /** The error to answer with. Notes its code in the call's state, and logs what is this server's fault. */
 export function refusalOf(
-  parts: Pick<RpcParts, 'logger' | 'shutdown'>,
+  deps: Pick<RpcDeps, 'logger' | 'shutdown'>,
   call: CallState,
   error: unknown,
   signal: CallSignal,
 ): ConnectError {
-  const translated = toConnectError(endOfCall(error, signal, parts.shutdown), {
-    logger: parts.logger,
+  const translated = toConnectError(endOfCall(error, signal, deps.shutdown), {
+    logger: deps.logger,
     method: call.method,
     callId: call.id,
     outOfRange: call.method.startsWith(`${Transport.typeName}/`) ? Code.InvalidArgument : Code.OutOfRange,

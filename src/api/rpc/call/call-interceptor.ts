@@ -4,15 +4,15 @@
 import type { ConnectError, Interceptor } from '@connectrpc/connect';
 import { refusalOf } from './call-ending.js';
 import { type CallState, callStateKey } from './call-state.js';
-import type { RpcParts } from './rpc-deps.js';
+import type { RpcDeps } from './rpc-deps.js';
 
-type Parts = Pick<RpcParts, 'logger' | 'shutdown'>;
+type Deps = Pick<RpcDeps, 'logger' | 'shutdown'>;
 
-export function callInterceptor(parts: Parts): Interceptor {
+export function callInterceptor(deps: Deps): Interceptor {
   return (next) => async (request) => {
     const method = `${request.service.typeName}/${request.method.name}`;
     const call: CallState = request.contextValues.get(callStateKey) ?? { id: '', method, account: '', code: undefined };
-    const refuse = (error: unknown): ConnectError => refusalOf(parts, call, error, request.signal);
+    const refuse = (error: unknown): ConnectError => refusalOf(deps, call, error, request.signal);
     async function* translating<T>(messages: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
       try {
         yield* messages;

@@ -11,7 +11,7 @@ import { callerStalled, cutOff } from '../../flow/cut-off.js';
 /** Tells `lingerOver` that the call was refused. The status that was sent does not: in many protocols it is always 200. */
 const refusedStatus = 400;
 
-export interface RequestBodyParts {
+export interface RequestBodyDeps {
   readonly request: NodeRequest;
   readonly source: AsyncIterable<Uint8Array>;
   readonly clock: Clock;
@@ -31,7 +31,7 @@ export class RequestBody implements AsyncIterable<Uint8Array> {
   #ended = false;
   #refusal: Error | undefined;
 
-  constructor({ request, source, clock }: RequestBodyParts) {
+  constructor({ request, source, clock }: RequestBodyDeps) {
     this.#request = request;
     this.#source = source;
     this.#clock = clock;

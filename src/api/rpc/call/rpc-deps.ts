@@ -20,14 +20,14 @@ import type { Caller } from '../../auth/credentials.js';
 import type { Principal } from '../../auth/principal.js';
 import type { NodeRequest } from '../../common/request-listener.js';
 import type { ServingState } from '../../common/serving-state.js';
-import type { GatewayParts, GatewayReading } from '../../gateway/gateway-deps.js';
+import type { GatewayDeps, GatewayReading } from '../../gateway/gateway-deps.js';
 import type { CompleteTrees } from '../../trees/complete-trees.js';
-import type { EventParts } from '../events/event-service.js';
-import type { AccountServiceParts } from '../services/account-service.js';
-import type { AgentParts } from '../services/agent-service.js';
-import type { ClusterParts } from '../services/cluster-service.js';
-import type { RetentionParts } from '../services/retention-service.js';
-import type { ScrubParts } from '../services/scrub-service.js';
+import type { EventDeps } from '../events/event-service.js';
+import type { AccountServiceDeps } from '../services/account-service.js';
+import type { AgentDeps } from '../services/agent-service.js';
+import type { ClusterDeps } from '../services/cluster-service.js';
+import type { RetentionDeps } from '../services/retention-service.js';
+import type { ScrubDeps } from '../services/scrub-service.js';
 import type { TokenHolders } from './token-holders.js';
 import type { TransportTokens } from './transport-tokens.js';
 
@@ -63,7 +63,7 @@ export type Admission = (
   session: object | undefined,
 ) => Principal | Promise<Principal>;
 
-export interface RpcParts {
+export interface RpcDeps {
   readonly store: BlobStore;
   /** What slices of the store's blobs are made with. */
   readonly outboards: Pick<Outboards, 'open'>;
@@ -78,7 +78,7 @@ export interface RpcParts {
   /** Ends streaming calls whose credentials were revoked; undefined for calls of nodes. */
   readonly watchRevocation?: Gate['watch'] | undefined;
   /** What AccountService works on; undefined where there are no accounts to be kept. */
-  readonly accounts?: Pick<AccountServiceParts, 'accounts' | 'signIn'> | undefined;
+  readonly accounts?: Pick<AccountServiceDeps, 'accounts' | 'signIn'> | undefined;
   /** What MetaService shows; undefined where there is no metadata. */
   readonly kv?: KvStore | undefined;
   /** Undefined where there is no metadata. */
@@ -90,19 +90,19 @@ export interface RpcParts {
   /** Counts the readers of a stream at other nodes; undefined for callers who do so themselves. */
   readonly readersElsewhere?: ((key: string) => Promise<number>) | undefined;
   /** What ClusterService shows; undefined where there is no metadata. */
-  readonly cluster?: ClusterParts | undefined;
+  readonly cluster?: ClusterDeps | undefined;
   /** What EventService tells of; undefined where there is no metadata. */
-  readonly events?: EventParts | undefined;
+  readonly events?: EventDeps | undefined;
   /** What MemberService shows; undefined where no group keeps the metadata. */
   readonly members?: Members | undefined;
   /** What RetentionService works on; undefined where there is no metadata. */
-  readonly retention?: RetentionParts | undefined;
+  readonly retention?: RetentionDeps | undefined;
   /** What ScrubService works on; undefined where the blobs are not on this machine's disk. */
-  readonly scrub?: ScrubParts | undefined;
+  readonly scrub?: ScrubDeps | undefined;
   /** What Bazel and its like work on; undefined where that gateway is off. */
-  readonly remoteExecution?: GatewayParts | undefined;
+  readonly remoteExecution?: GatewayDeps | undefined;
   /** What AgentService works on; undefined for all callers but nodes. */
-  readonly agent?: AgentParts | undefined;
+  readonly agent?: AgentDeps | undefined;
   readonly tokens: TransportTokens;
   readonly tokenHolders: TokenHolders;
   /** Changes when the server drains, and when it stops or resumes taking writes. */
@@ -140,8 +140,8 @@ export const nodeRequestKey: ContextKey<NodeRequest | undefined> = createContext
 );
 
 /** What the lane works with: all that a worker thread has. */
-export type LaneParts = Pick<
-  RpcParts,
+export type LaneDeps = Pick<
+  RpcDeps,
   | 'store'
   | 'outboards'
   | 'keptUntil'

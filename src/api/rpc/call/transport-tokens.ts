@@ -9,7 +9,7 @@ import { assert } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 
-export interface TransportTokenParts {
+export interface TransportTokenDeps {
   readonly clock: Clock;
   readonly random: Random;
   /** Tells which node issued a token, 0–65,535. */
@@ -38,7 +38,7 @@ export class TransportTokens {
   readonly #owned = new WeakMap<object, Set<string>>();
   #ignoredCount = 0;
 
-  constructor({ clock, random, nodeId }: TransportTokenParts) {
+  constructor({ clock, random, nodeId }: TransportTokenDeps) {
     assert(Number.isInteger(nodeId) && nodeId >= 0 && nodeId <= 0xffff, `${nodeId} is no node id`);
     this.#clock = clock;
     this.#nodeId = nodeId;

@@ -16,33 +16,33 @@ import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
 import { placeBehind } from './event-source.js';
 import { messageStream } from './message-stream.js';
-import { type PlacedEventsParts, placedEvents } from './placed-events.js';
+import { type PlacedEventsDeps, placedEvents } from './placed-events.js';
 import { syncEvents } from './sync-events.js';
 
-export interface EventParts extends PlacedEventsParts {
+export interface EventDeps extends PlacedEventsDeps {
   readonly member: Pick<ClusterMember, 'known'>;
   readonly files: Pick<FileService, 'info'>;
   readonly tasks: Pick<Tasks, 'find' | 'onChange'>;
 }
 
-export interface EventServiceParts extends EventParts {
+export interface EventServiceDeps extends EventDeps {
   readonly serving: ServingState;
 }
 
-export function eventService(parts: EventServiceParts): ServiceImpl<typeof EventService> {
-  const { member, files, serving } = parts;
+export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventService> {
+  const { member, files, serving } = deps;
   return {
-    syncEvents: (requests, { signal }) => untilDraining(serving, signal, (ends) => syncEvents(parts, requests, ends)),
+    syncEvents: (requests, { signal }) => untilDraining(serving, signal, (ends) => syncEvents(deps, requests, ends)),
     watchEvents: ({ afterEventId, kinds }, { signal }) =>
       untilDraining(serving, signal, async function* (ends) {
         const wanted = kindsIn(kinds);
-        for await (const told of placedEvents(parts, await placeBehind(parts, afterEventId), ends)) {
+        for await (const told of placedEvents(deps, await placeBehind(deps, afterEventId), ends)) {
           if (!('event' in told) || isOfKind(told.event, wanted)) yield told;
         }
       }),
     messageStream: (requests, { signal }) =>
-      untilDraining(serving, signal, (ends) => messageStream(parts, requests, ends)),
-    watchTask: ({ taskId }, { signal }) => untilDraining(serving, signal, (ends) => watchTask(parts, taskId, ends)),
+      untilDraining(serving, signal, (ends) => messageStream(deps, requests, ends)),
+    watchTask: ({ taskId }, { signal }) => untilDraining(serving, signal, (ends) => watchTask(deps, taskId, ends)),
     async batchGetNodes({ nodeIds }) {
       checkCount(nodeIds);
       const wanted = new Set(nodeIds);
@@ -77,7 +77,7 @@ function checkCount(ids: readonly string[]): void {
   throw new CairnError('invalid_argument', `${ids.length} ids are too many: at most ${limits.batchGetCountMax}`);
 }
 
-async function* watchTask({ tasks }: EventParts, taskId: string, signal: AbortSignal) {
+async function* watchTask({ tasks }: EventDeps, taskId: string, signal: AbortSignal) {
   let told = '';
   for (;;) {
     // Looked out for before the task is read, so that no change in between is missed.

@@ -16,7 +16,7 @@ import { placementKey } from '../../../store/replicated/placement/placement.js';
 import { toNodeMessage } from '../call/node-messages.js';
 import { toFileMessage, toTaskMessage } from './event-messages.js';
 
-export interface EventSourceParts {
+export interface EventSourceDeps {
   readonly kv: Pick<KvStore, 'watch' | 'range' | 'txn'>;
   readonly nodes: Pick<Nodes, 'find'>;
   readonly clock: Pick<Clock, 'now'>;
@@ -41,7 +41,7 @@ export interface EventPlace {
  * revision. `invalid_argument` for an id that is none. Fails as the metadata does at a node that is cut off from the others, so
  * that the caller asks another one.
  */
-export async function placeBehind({ kv }: EventSourceParts, eventId: string): Promise<EventPlace> {
+export async function placeBehind({ kv }: EventSourceDeps, eventId: string): Promise<EventPlace> {
   const [, revision, index = -1] = /^(\d{1,15})(?:\.(\d{1,9}))?$/.exec(eventId) ?? [];
   if (revision === undefined && eventId !== '')
     throw new CairnError('invalid_argument', `${JSON.stringify(eventId)} is no id of an event`);
@@ -56,16 +56,16 @@ export async function placeBehind({ kv }: EventSourceParts, eventId: string): Pr
  * the place is too old, `unavailable` when this node is cut off from changes.
  */
 export async function* eventsFrom(
-  parts: EventSourceParts,
+  deps: EventSourceDeps,
   place: EventPlace,
   signal: AbortSignal,
   mark?: string,
 ): AsyncGenerator<Event> {
   const options = { from: place.revision, signal, endsWhenCutOff: true };
-  for await (const { revision, events } of parts.kv.watch(watched, options)) {
+  for await (const { revision, events } of deps.kv.watch(watched, options)) {
     for (const [index, change] of events.entries()) {
       if (revision === place.revision && index <= place.index) continue;
-      const event = eventOf(parts, change);
+      const event = eventOf(deps, change);
       if (event === undefined) continue;
       if (event.payload?.case === undefined && mark !== undefined && event.nodeId === mark) return;
       yield create(EventSchema, { ...event, eventId: `${revision}.${index}` });
@@ -74,17 +74,17 @@ export async function* eventsFrom(
 }
 
 /** Ends `eventsFrom` where it was given this mark, when all events until now have been seen. Without a name it ends nothing. */
-export function sendMark(parts: EventSourceParts, mark = ''): Promise<void> {
-  return send(parts, create(EventSchema, { nodeId: mark }));
+export function sendMark(deps: EventSourceDeps, mark = ''): Promise<void> {
+  return send(deps, create(EventSchema, { nodeId: mark }));
 }
 
 /** Tells everybody who watches. `invalid_argument` for an event that says nothing, `too_large` beyond `eventBytesMax`. */
-export async function sendEvent(parts: EventSourceParts, event: Event): Promise<void> {
+export async function sendEvent(deps: EventSourceDeps, event: Event): Promise<void> {
   if (event.payload.case === undefined) throw new CairnError('invalid_argument', 'the event says nothing');
-  await send(parts, { ...event, timestampMs: event.timestampMs || BigInt(parts.clock.now()) });
+  await send(deps, { ...event, timestampMs: event.timestampMs || BigInt(deps.clock.now()) });
 }
 
-async function send({ kv }: EventSourceParts, event: Event): Promise<void> {
+async function send({ kv }: EventSourceDeps, event: Event): Promise<void> {
   const value = toBinary(EventSchema, event);
   if (value.length > limits.eventBytesMax) {
     throw new CairnError('too_large', `an event has at most ${limits.eventBytesMax} bytes, not ${value.length}`);
@@ -100,14 +100,14 @@ export function streamEvent(change: 'started' | 'stopped', streamKey: string, no
 }
 
 /** Undefined for changes that are no events. */
-function eventOf(parts: EventSourceParts, change: KvEvent): MessageInitShape<typeof EventSchema> | undefined {
+function eventOf(deps: EventSourceDeps, change: KvEvent): MessageInitShape<typeof EventSchema> | undefined {
   const key = new TextDecoder().decode(change.kind === 'put' ? change.item.key : change.key);
   if (key === sentKey) return change.kind === 'put' ? fromBinary(EventSchema, change.item.value) : undefined;
-  const payload = payloadOf(parts, key, change);
-  return payload && { timestampMs: BigInt(parts.clock.now()), payload };
+  const payload = payloadOf(deps, key, change);
+  return payload && { timestampMs: BigInt(deps.clock.now()), payload };
 }
 
-function payloadOf({ nodes }: EventSourceParts, key: string, change: KvEvent): Payload | undefined {
+function payloadOf({ nodes }: EventSourceDeps, key: string, change: KvEvent): Payload | undefined {
   const item = change.kind === 'put' ? change.item : undefined;
   const type = item === undefined ? ChangeType.DELETED : item.version === 1 ? ChangeType.CREATED : ChangeType.UPDATED;
   const behind = (prefix: string) => (key.startsWith(prefix) ? key.slice(prefix.length) : undefined);

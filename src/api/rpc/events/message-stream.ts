@@ -11,21 +11,21 @@ import { besides } from '../call/merge-streams.js';
 import { untilAborted } from '../call/until-aborted.js';
 import { isOfKind, kindsIn } from './event-messages.js';
 import { type EventPlace, placeBehind } from './event-source.js';
-import { type PlacedEventsParts, placedEvents } from './placed-events.js';
+import { type PlacedEventsDeps, placedEvents } from './placed-events.js';
 
 type Answer = MessageInitShape<typeof MessageStreamResponseSchema>;
 type Payload = NonNullable<Answer['payload']>;
 
 export async function* messageStream(
-  parts: PlacedEventsParts,
+  deps: PlacedEventsDeps,
   requests: AsyncIterable<MessageStreamRequest>,
   signal: AbortSignal,
 ): AsyncGenerator<Answer> {
   const ending = new AbortController();
-  const subscription = new Subscription(parts, AbortSignal.any([signal, ending.signal]));
+  const subscription = new Subscription(deps, AbortSignal.any([signal, ending.signal]));
   let count = 0;
   const message = (payload: Payload, replyTo = ''): Answer => {
-    return { messageId: `${++count}`, timestampMs: BigInt(parts.clock.now()), replyTo, payload };
+    return { messageId: `${++count}`, timestampMs: BigInt(deps.clock.now()), replyTo, payload };
   };
   async function* answers() {
     for await (const request of untilAborted(requests, signal)) {
@@ -43,15 +43,15 @@ export async function* messageStream(
 }
 
 class Subscription {
-  readonly #parts: PlacedEventsParts;
+  readonly #deps: PlacedEventsDeps;
   readonly #signal: AbortSignal;
   #kinds: ReadonlySet<EventKind> = new Set();
   #events: ReturnType<typeof placedEvents> | undefined;
   #begin = (_place: EventPlace) => {};
   #begun = this.#waitForPlace();
 
-  constructor(parts: PlacedEventsParts, signal: AbortSignal) {
-    this.#parts = parts;
+  constructor(deps: PlacedEventsDeps, signal: AbortSignal) {
+    this.#deps = deps;
     this.#signal = signal;
   }
 
@@ -69,7 +69,7 @@ class Subscription {
           'events come already: after_event_id belongs to the first subscription',
         );
       }
-      const place = isFirst ? await placeBehind(this.#parts, value.afterEventId) : undefined;
+      const place = isFirst ? await placeBehind(this.#deps, value.afterEventId) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
       if (place !== undefined) this.#begin(place);
     }
@@ -82,7 +82,7 @@ class Subscription {
    */
   async next(): Promise<Payload> {
     for (;;) {
-      this.#events ??= placedEvents(this.#parts, await this.#begun, this.#signal);
+      this.#events ??= placedEvents(this.#deps, await this.#begun, this.#signal);
       try {
         const { value: told } = await this.#events.next();
         if (told === undefined) continue;

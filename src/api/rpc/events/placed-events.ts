@@ -6,9 +6,9 @@ import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { Event } from '../../../gen/cairn/v1/event_service_pb.js';
-import { type EventPlace, type EventSourceParts, eventsFrom, sendMark } from './event-source.js';
+import { type EventPlace, type EventSourceDeps, eventsFrom, sendMark } from './event-source.js';
 
-export interface PlacedEventsParts extends EventSourceParts {
+export interface PlacedEventsDeps extends EventSourceDeps {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -18,7 +18,7 @@ export type PlacedEvent = { readonly event: Event } | { readonly afterEventId: s
 
 /** What `eventsFrom` tells. First of all comes the place where it begins, so that the caller knows that it has begun. */
 export async function* placedEvents(
-  parts: PlacedEventsParts,
+  deps: PlacedEventsDeps,
   place: EventPlace,
   signal: AbortSignal,
   mark?: string,
@@ -28,15 +28,15 @@ export async function* placedEvents(
   // Of many who watch, one is the first to send a mark, and all others wait anew when they see it.
   const markLater = () => {
     cancel();
-    cancel = parts.clock.after(backoff(0, limits.eventMarkMilliseconds, parts.random), () => {
+    cancel = deps.clock.after(backoff(0, limits.eventMarkMilliseconds, deps.random), () => {
       // Where nothing can be written now, the next mark may succeed.
-      sendMark(parts).catch(() => {});
+      sendMark(deps).catch(() => {});
       markLater();
     });
   };
   markLater();
   try {
-    for await (const event of eventsFrom(parts, place, signal, mark)) {
+    for await (const event of eventsFrom(deps, place, signal, mark)) {
       if (event.payload.case !== undefined) {
         yield { event };
       } else if (event.nodeId === '') {

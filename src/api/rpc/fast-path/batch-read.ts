@@ -8,7 +8,7 @@ import { limits } from '../../../base/limits.js';
 import { BatchReadRequestSchema, BatchReadResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { DigestSchema } from '../../../gen/zako/v1/digest/digest_pb.js';
 import {
-  type BatchReadParts,
+  type BatchReadDeps,
   batchRead,
   batchReadAnswer,
   planBatch,
@@ -26,26 +26,26 @@ const readRequest = messageReader(BatchReadRequestSchema);
 
 /** Returns the answer's bytes. */
 export async function laneBatchRead(
-  parts: BatchReadParts,
+  deps: BatchReadDeps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('unary', (bytes, cost) => DigestList.parse(bytes) ?? readRequest(bytes, cost));
   try {
-    if (request instanceof DigestList) return [await readBlobs(parts, request, call)];
-    return [encodeAnswer(await batchRead(parts, request, call.batch))];
+    if (request instanceof DigestList) return [await readBlobs(deps, request, call)];
+    return [encodeAnswer(await batchRead(deps, request, call.batch))];
   } finally {
     messages.release();
   }
 }
 
-async function readBlobs(parts: BatchReadParts, list: DigestList, call: LaneCall): Promise<Uint8Array> {
+async function readBlobs(deps: BatchReadDeps, list: DigestList, call: LaneCall): Promise<Uint8Array> {
   refuseTooMany(list.count, limits.batchItemsCountMax, 'digests');
   const asked = Array.from({ length: list.count }, (_, index) => list.at(index));
-  const plan = await planBatch(parts, asked, call.batch);
+  const plan = await planBatch(deps, asked, call.batch);
   const areAllThere = plan.every((item) => !(item instanceof CairnError));
   const laidOut = areAllThere ? layOutBatchRead(asked) : undefined;
-  const outcomes = await readPlanned(parts, plan, call.batch, laidOut?.rooms);
+  const outcomes = await readPlanned(deps, plan, call.batch, laidOut?.rooms);
   if (laidOut !== undefined && outcomes.every((outcome) => outcome instanceof Uint8Array)) return laidOut.envelope;
   const digests = asked.map((digest) => create(DigestSchema, toDigestMessage(digest)));
   return encodeAnswer(batchReadAnswer(digests, outcomes));

@@ -14,22 +14,22 @@ import {
   writeBatch,
 } from '../blobs/batch-write.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { batchStepCount, type DecodedBatch, decodeBatchWrite, encodeBatchWritten } from './batch-write-wire.js';
 import type { LaneCall } from './call.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
-type Parts = Pick<RpcParts, 'store' | 'keptUntil' | 'lookups'>;
+type Deps = Pick<RpcDeps, 'store' | 'keptUntil' | 'lookups'>;
 
 const readRequest = messageReader(BatchWriteRequestSchema);
 
 /** Returns the answer's bytes. */
 export async function laneBatchWrite(
-  parts: Parts,
+  deps: Deps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const { lookups } = parts;
+  const { lookups } = deps;
   // A blob costs about as much as a look-up does.
   const betweenSteps = () => lookups.take(batchStepCount);
   const request = await messages.only(
@@ -37,15 +37,15 @@ export async function laneBatchWrite(
     async (bytes, cost) => (await decodeBatchWrite(bytes, betweenSteps)) ?? readRequest(bytes, cost),
   );
   try {
-    if ('blobs' in request) return [await writeBlobs(parts, request, call, betweenSteps)];
-    return [encodeAnswer(await batchWrite(parts, request, call.batch))];
+    if ('blobs' in request) return [await writeBlobs(deps, request, call, betweenSteps)];
+    return [encodeAnswer(await batchWrite(deps, request, call.batch))];
   } finally {
     messages.release();
   }
 }
 
 async function writeBlobs(
-  { store, keptUntil }: Parts,
+  { store, keptUntil }: Deps,
   { blobs, part }: DecodedBatch,
   call: LaneCall,
   betweenSteps: () => Promise<void> | undefined,

@@ -15,7 +15,7 @@ import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
 import { MessageCost, messageLimitsOf } from '../call/message-limits.js';
 import type { AnswerEnd, LaneProtocol } from '../call/protocols.js';
-import type { LaneParts } from '../call/rpc-deps.js';
+import type { LaneDeps } from '../call/rpc-deps.js';
 import type { LaneExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 
@@ -24,7 +24,7 @@ export class LaneCall implements CallSignal {
   /** Whether the call has to end before it is answered, and why. */
   aborted = false;
   reason: unknown;
-  readonly #parts: LaneParts;
+  readonly #deps: LaneDeps;
   readonly #spares: SpareBuffers;
   readonly #exchange: LaneExchange;
   readonly #protocol: LaneProtocol;
@@ -48,22 +48,22 @@ export class LaneCall implements CallSignal {
   #waitingAtBytes: number | undefined;
 
   constructor(
-    parts: LaneParts,
+    deps: LaneDeps,
     spares: SpareBuffers,
     exchange: LaneExchange,
     protocol: LaneProtocol,
     method: string,
     closed: () => void,
   ) {
-    this.#parts = parts;
+    this.#deps = deps;
     this.#spares = spares;
     this.#exchange = exchange;
     this.#protocol = protocol;
-    this.#state = { id: parts.nextCallId(), method, account: '', code: undefined };
-    this.held = new HeldBytes(parts.messageBudget);
+    this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
+    this.held = new HeldBytes(deps.messageBudget);
     this.messageCost = new MessageCost(messageLimitsOf(method), this.held);
     this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits);
-    const record = callRecorder(parts, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });
+    const record = callRecorder(deps, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });
     const { envelopes } = this;
     exchange.listen({
       data: (piece) => envelopes.take(piece),
@@ -84,15 +84,15 @@ export class LaneCall implements CallSignal {
   }
 
   /** The budget for memory beyond what every call has from the start, and the clock. */
-  get memory(): Pick<LaneParts, 'budget' | 'clock'> {
-    const { budget, clock } = this.#parts;
+  get memory(): Pick<LaneDeps, 'budget' | 'clock'> {
+    const { budget, clock } = this.#deps;
     return { budget, clock };
   }
 
   /** For translating the errors of single items. */
   get errors(): ErrorContext {
     const { id: callId, method } = this.#state;
-    return { logger: this.#parts.logger, method, callId, outOfRange: Code.OutOfRange };
+    return { logger: this.#deps.logger, method, callId, outOfRange: Code.OutOfRange };
   }
 
   /** What a batch needs to know of this call. */
@@ -192,7 +192,7 @@ export class LaneCall implements CallSignal {
 
   /** Answers with an error, after whatever was sent before it. */
   fail(error: unknown): void {
-    this.#end([], this.#protocol.end(refusalOf(this.#parts, this.#state, error, this)));
+    this.#end([], this.#protocol.end(refusalOf(this.#deps, this.#state, error, this)));
   }
 
   #end(pieces: readonly Uint8Array[], last: AnswerEnd): void {
@@ -217,7 +217,7 @@ export class LaneCall implements CallSignal {
       if (this.#lent !== undefined) this.#spares.give(this.#lent);
       this.whenSent?.();
       this.#isSent = true;
-      this.envelopes.discard(this.#parts.clock);
+      this.envelopes.discard(this.#deps.clock);
     });
   }
 }

@@ -12,7 +12,7 @@ import { ReadAhead } from '../../flow/read-ahead.js';
 import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
 import type { MessageCost } from '../call/message-limits.js';
 import { readInto } from '../call/read-into.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -28,7 +28,7 @@ const readRequest = messageReader(DownloadRequestSchema);
 
 /** Sends all but the last bytes of the answer, and returns those. */
 export async function laneDownload(
-  { store }: Pick<RpcParts, 'store'>,
+  { store }: Pick<RpcDeps, 'store'>,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {

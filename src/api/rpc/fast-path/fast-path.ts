@@ -23,7 +23,7 @@ import { remoteMethods } from '../../gateway/remote-execution/fast-path-methods.
 import { logException } from '../../listener/contain-errors.js';
 import { boundedDeadline } from '../call/deadline.js';
 import { type LaneProtocol, laneProtocol } from '../call/protocols.js';
-import type { LaneParts } from '../call/rpc-deps.js';
+import type { LaneDeps } from '../call/rpc-deps.js';
 import { metaCalls } from '../services/meta-service.js';
 import { laneBatchRead } from './batch-read.js';
 import { laneBatchWrite } from './batch-write.js';
@@ -89,7 +89,7 @@ function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, h
 const acceptedCompression: Compression[] = [compressionGzip];
 
 export class Lane {
-  readonly #parts: LaneParts;
+  readonly #deps: LaneDeps;
   /** By path. */
   readonly #methods: ReadonlyMap<string, LaneMethod>;
   readonly #calls = new Map<LaneCall, LaneMethod>();
@@ -97,18 +97,18 @@ export class Lane {
   readonly #memory = new MessageMemory();
   readonly #spares = new SpareBuffers(messageHeadBytesMax + limits.laneCopiedBytesMax, limits.laneSparesCountMax);
 
-  constructor(parts: LaneParts) {
-    this.#parts = parts;
+  constructor(deps: LaneDeps) {
+    this.#deps = deps;
     // Only the owner's thread has the metadata.
     const methods = [
       ...blobMethods,
-      ...(parts.kv === undefined ? [] : metaMethods(parts.kv)),
-      ...(parts.remoteExecution === undefined ? [] : remoteMethods(parts.remoteExecution, parts)),
+      ...(deps.kv === undefined ? [] : metaMethods(deps.kv)),
+      ...(deps.remoteExecution === undefined ? [] : remoteMethods(deps.remoteExecution, deps)),
     ];
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
-    parts.shutdown.addEventListener('abort', () => {
-      for (const call of this.#calls.keys()) call.abort(parts.shutdown.reason);
+    deps.shutdown.addEventListener('abort', () => {
+      for (const call of this.#calls.keys()) call.abort(deps.shutdown.reason);
     });
   }
 
@@ -133,19 +133,19 @@ export class Lane {
 
   #answer(method: LaneMethod, protocol: LaneProtocol, exchange: LaneExchange): void {
     let cancelDeadline: (() => void) | undefined;
-    const call: LaneCall = new LaneCall(this.#parts, this.#spares, exchange, protocol, method.name, () => {
+    const call: LaneCall = new LaneCall(this.#deps, this.#spares, exchange, protocol, method.name, () => {
       this.#calls.delete(call);
       cancelDeadline?.();
     });
     this.#calls.set(call, method);
     if (!this.#isChecking) this.#checkProgressLater();
-    if (this.#parts.shutdown.aborted) call.abort(this.#parts.shutdown.reason);
+    if (this.#deps.shutdown.aborted) call.abort(this.#deps.shutdown.reason);
     const deadline = boundedDeadline(protocol.timeoutHeader, header(exchange, protocol.timeoutHeader));
     const timeout = protocol.parseTimeout(deadline, limits.callMillisecondsMax);
     if (timeout.timeoutMs !== undefined && timeout.error === undefined)
       cancelDeadline = this.#setDeadline(call, timeout.timeoutMs);
     this.#run(call, exchange, protocol, timeout.error, method).catch((error) => {
-      logException(this.#parts.logger, error);
+      logException(this.#deps.logger, error);
       exchange.destroy();
     });
   }
@@ -153,7 +153,7 @@ export class Lane {
   /** One timer for all calls, while there are any: most calls take less time than a timer of their own would. */
   #checkProgressLater(): void {
     this.#isChecking = true;
-    this.#parts.clock.after(limits.stalledBodyMillisecondsMax, () => {
+    this.#deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
       // The methods that need HTTP/2 are those that stream in both directions.
       for (const [call, { needsHttp2 }] of this.#calls) call.checkProgress(needsHttp2);
       this.#isChecking = false;
@@ -163,7 +163,7 @@ export class Lane {
 
   #setDeadline(call: LaneCall, milliseconds: number): (() => void) | undefined {
     const end = () => call.abort(new ConnectError('the operation timed out', Code.DeadlineExceeded));
-    if (milliseconds > 0) return this.#parts.clock.after(milliseconds, end);
+    if (milliseconds > 0) return this.#deps.clock.after(milliseconds, end);
     end();
     return undefined;
   }
@@ -179,17 +179,17 @@ export class Lane {
     try {
       const caller = { authorization: exchange.headers.authorization, ...exchange.connection };
       const headers = { get: (key: string) => header(exchange, key) };
-      const admitted = this.#parts.admit(name, headers, caller, exchange.session);
+      const admitted = this.#deps.admit(name, headers, caller, exchange.session);
       const principal = admitted instanceof Promise ? await admitted : admitted;
       call.admitted(principal);
       // Only a call that streams in both directions has no end of its own.
       if (needsHttp2)
-        stopWatching = this.#parts.watchRevocation?.(principal, needOfMethod(name), () => exchange.destroy());
+        stopWatching = this.#deps.watchRevocation?.(principal, needOfMethod(name), () => exchange.destroy());
       const isGzip = isCompressed(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(
         await serve(
-          this.#parts,
+          this.#deps,
           call,
           new RequestMessages(call.envelopes, protocol, isGzip, { memory: this.#memory, cost: call.messageCost }),
         ),

@@ -10,13 +10,13 @@ import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../..
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
 import { missingDigests, missingIndexes } from '../blobs/missing-digests.js';
 import type { MessageCost } from '../call/message-limits.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { lookupsPerStep } from './field-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
-type Parts = Pick<RpcParts, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
+type Deps = Pick<RpcDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
 
 /** A question, and how its answer is written. */
 interface Question {
@@ -48,14 +48,14 @@ const finding: Method = {
 
 /** Sends all answers itself. */
 export async function laneNegotiate(
-  parts: Parts,
+  deps: Deps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   for (;;) {
-    const question = await messages.next((bytes, cost) => readQuestion(parts, negotiation, bytes, cost));
+    const question = await messages.next((bytes, cost) => readQuestion(deps, negotiation, bytes, cost));
     if (question === undefined) return [];
-    await call.send([await answerTo(parts, question, call.signal)]);
+    await call.send([await answerTo(deps, question, call.signal)]);
     messages.release();
     call.throwIfAborted();
   }
@@ -63,20 +63,20 @@ export async function laneNegotiate(
 
 /** Returns the answer's bytes. */
 export async function laneFindMissing(
-  parts: Parts,
+  deps: Deps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
-  const question = await messages.only('unary', (bytes, cost) => readQuestion(parts, finding, bytes, cost));
+  const question = await messages.only('unary', (bytes, cost) => readQuestion(deps, finding, bytes, cost));
   try {
-    return [await answerTo(parts, question, call.signal)];
+    return [await answerTo(deps, question, call.signal)];
   } finally {
     messages.release();
   }
 }
 
 async function readQuestion(
-  { lookups }: Parts,
+  { lookups }: Deps,
   { encode, read }: Method,
   bytes: Uint8Array,
   cost: MessageCost,
@@ -86,11 +86,11 @@ async function readQuestion(
   return { digests, asParts: digests.hasFlag && encode === finding.encode, encode };
 }
 
-async function answerTo(parts: Parts, { digests, encode, ...how }: Question, signal: AbortSignal): Promise<Uint8Array> {
-  const keptUntil = BigInt(parts.keptUntil?.() ?? 0);
+async function answerTo(deps: Deps, { digests, encode, ...how }: Question, signal: AbortSignal): Promise<Uint8Array> {
+  const keptUntil = BigInt(deps.keptUntil?.() ?? 0);
   if (digests instanceof DigestList) {
-    const missing = await missingIndexes(parts, digests, signal, how);
-    return digests.encode(missing, encode([], keptUntil), () => parts.lookups.take(lookupsPerStep));
+    const missing = await missingIndexes(deps, digests, signal, how);
+    return digests.encode(missing, encode([], keptUntil), () => deps.lookups.take(lookupsPerStep));
   }
-  return envelopeOf(encode(await missingDigests(parts, digests, signal, how), keptUntil));
+  return envelopeOf(encode(await missingDigests(deps, digests, signal, how), keptUntil));
 }

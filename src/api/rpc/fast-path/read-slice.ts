@@ -2,7 +2,7 @@
 
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { openSlice } from '../blobs/read-slice.js';
-import type { LaneParts } from '../call/rpc-deps.js';
+import type { LaneDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { messagesOf } from './download.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -11,12 +11,12 @@ const readRequest = messageReader(ReadSliceRequestSchema);
 
 /** Sends the whole answer but its end. */
 export async function laneReadSlice(
-  parts: LaneParts,
+  deps: LaneDeps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
   const request = await messages.only('server-streaming', readRequest);
-  const pieces = await openSlice({ ...parts, recycles: true }, request, call.signal);
+  const pieces = await openSlice({ ...deps, recycles: true }, request, call.signal);
   try {
     for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
       call.throwIfAborted();

@@ -5,7 +5,7 @@ import { create, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
 import { UploadRequestSchema, UploadResponseSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { BatchBuffers } from '../../flow/batch-buffers.js';
-import { declaredDigest, type UploadParts, wishesOf, writeUpload } from '../blobs/upload.js';
+import { declaredDigest, type UploadDeps, wishesOf, writeUpload } from '../blobs/upload.js';
 import type { MessageCost } from '../call/message-limits.js';
 import type { LaneCall } from './call.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -17,7 +17,7 @@ const readRequest = (message: Uint8Array, cost: MessageCost) => readMessage(mess
 
 /** Returns the answer's bytes. */
 export async function laneUpload(
-  parts: UploadParts,
+  deps: UploadDeps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {
@@ -26,7 +26,7 @@ export async function laneUpload(
   const batches = new BatchBuffers(digest.size, call.memory);
   try {
     const chunks = new UploadChunks(messages, digest, batches);
-    const answer = await writeUpload(parts, digest, chunks.source, {
+    const answer = await writeUpload(deps, digest, chunks.source, {
       signal: call.signal,
       ...wishesOf(first),
     });

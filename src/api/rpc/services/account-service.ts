@@ -27,14 +27,14 @@ import {
   toWireOperations,
 } from './account-messages.js';
 
-export interface AccountServiceParts {
+export interface AccountServiceDeps {
   readonly accounts: Accounts;
   readonly signIn: SignIn;
   readonly clock: Pick<Clock, 'now'>;
 }
 
-export function accountService(parts: AccountServiceParts): ServiceImpl<typeof AccountService> {
-  const { accounts, signIn } = parts;
+export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof AccountService> {
+  const { accounts, signIn } = deps;
   const { book } = accounts;
   return {
     async login({ username, password }, context) {
@@ -59,9 +59,9 @@ export function accountService(parts: AccountServiceParts): ServiceImpl<typeof A
       return { ...(account && { user: toUserMessage(account) }), operations: toWireOperations(operations) };
     },
     async createUser(request) {
-      return { user: toUserMessage(await createUser(parts, request)) };
+      return { user: toUserMessage(await createUser(deps, request)) };
     },
-    listUsers: (request) => listUsers(parts, request),
+    listUsers: (request) => listUsers(deps, request),
     async setRoles({ username, roles }) {
       return { user: toUserMessage(await book.setRoles(username, fromWireRoles(roles))) };
     },
@@ -70,11 +70,11 @@ export function accountService(parts: AccountServiceParts): ServiceImpl<typeof A
       return {};
     },
     async setPassword(request, context) {
-      await setPassword(parts, request, context);
+      await setPassword(deps, request, context);
       return {};
     },
-    createToken: (request, context) => createToken(parts, request, callerOf(context)),
-    listTokens: (request, context) => listTokens(parts, request, callerOf(context)),
+    createToken: (request, context) => createToken(deps, request, callerOf(context)),
+    listTokens: (request, context) => listTokens(deps, request, callerOf(context)),
     async revokeToken({ username, id }, context) {
       const caller = callerOf(context);
       const name = ownerOf(caller, username);
@@ -111,13 +111,13 @@ function signedIn({ account, accessToken, refreshToken, expiresIn }: Awaited<Ret
   return { user: toUserMessage(account), accessToken, refreshToken, expiresIn: BigInt(expiresIn) };
 }
 
-async function createUser({ accounts }: AccountServiceParts, { username, password, roles, email }: CreateUserRequest) {
+async function createUser({ accounts }: AccountServiceDeps, { username, password, roles, email }: CreateUserRequest) {
   if (password !== undefined) refuseWeak(password);
   const passwordHash = password === undefined ? undefined : await accounts.hasher.hash(password);
   return accounts.book.add({ name: username, roles: fromWireRoles(roles), passwordHash, email });
 }
 
-async function listUsers({ accounts: { book } }: AccountServiceParts, { pageSize, pageToken }: ListUsersRequest) {
+async function listUsers({ accounts: { book } }: AccountServiceDeps, { pageSize, pageToken }: ListUsersRequest) {
   const list = `${AccountService.typeName}/ListUsers`;
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(list, pageToken)).toString();
   const limit = shortPageCount(pageSize);
@@ -133,7 +133,7 @@ async function listUsers({ accounts: { book } }: AccountServiceParts, { pageSize
 }
 
 async function setPassword(
-  { accounts }: AccountServiceParts,
+  { accounts }: AccountServiceDeps,
   { username, password, oldPassword }: SetPasswordRequest,
   { values }: HandlerContext,
 ): Promise<void> {
@@ -154,7 +154,7 @@ async function setPassword(
   await accounts.book.setPassword(name, await accounts.hasher.hash(password));
 }
 
-async function createToken({ accounts, clock }: AccountServiceParts, request: CreateTokenRequest, caller: Principal) {
+async function createToken({ accounts, clock }: AccountServiceDeps, request: CreateTokenRequest, caller: Principal) {
   const { text, token } = await mintToken(accounts, clock, caller, {
     name: ownerOf(caller, request.username),
     label: request.label,
@@ -164,7 +164,7 @@ async function createToken({ accounts, clock }: AccountServiceParts, request: Cr
   return { accessToken: text, token: toTokenMessage(token) };
 }
 
-async function listTokens({ accounts: { book } }: AccountServiceParts, request: ListTokensRequest, caller: Principal) {
+async function listTokens({ accounts: { book } }: AccountServiceDeps, request: ListTokensRequest, caller: Principal) {
   const name = ownerOf(caller, request.username);
   const list = `${AccountService.typeName}/ListTokens/${name}`;
   const after = request.pageToken === '' ? '' : Buffer.from(decodePageToken(list, request.pageToken)).toString();

@@ -15,7 +15,7 @@ import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { concurrently } from '../call/concurrently.js';
 import { untilDone } from '../call/until-done.js';
-import { type HoldPartsParts, holdParts } from './hold-blobs.js';
+import { type HoldPartsDeps, holdParts } from './hold-blobs.js';
 
 export interface FillProgress {
   /** Blobs that were looked at. */
@@ -25,7 +25,7 @@ export interface FillProgress {
   readonly copiedBytes: number;
 }
 
-export interface AgentParts {
+export interface AgentDeps {
   readonly nodeId: string;
   readonly version: string;
   /** This node's own. */
@@ -42,7 +42,7 @@ export interface AgentParts {
     options: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
   ): Promise<WriteResult>;
   /** For those who ask this node. */
-  readonly beginHold: HoldPartsParts['beginHold'];
+  readonly beginHold: HoldPartsDeps['beginHold'];
   /** `failed_precondition` where no other node has these blobs. */
   swept(): SweptNode;
   /** The same. */
@@ -51,8 +51,8 @@ export interface AgentParts {
 
 const noNote = new Uint8Array(0);
 
-export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<typeof AgentService> {
-  const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, notes } = parts;
+export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeof AgentService> {
+  const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, notes } = deps;
   return {
     async describe() {
       const { blobs, bytes } = await store.usage();
@@ -104,12 +104,12 @@ export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<ty
       for await (const done of untilDone(settled, clock)) yield { done };
     },
     async *takeBlob(requests, { signal }) {
-      const taking = takeBlob(parts, requests[Symbol.asyncIterator](), signal);
+      const taking = takeBlob(deps, requests[Symbol.asyncIterator](), signal);
       for await (const done of untilDone(taking, clock)) if (!done) yield {};
       const { digest, existed } = await taking;
       yield { digest: toDigestMessage(digest), existed };
     },
-    shareHold: (_request, { signal }) => holdParts(parts, signal),
+    shareHold: (_request, { signal }) => holdParts(deps, signal),
     async condemnParts({ sweep, hashes, ordered, unusedSeconds }) {
       const cause = unusedSeconds === undefined ? (ordered ? 'ordered' : 'unneeded') : { unusedSeconds };
       return { staying: await swept().condemn(sweep, checkedHashes(hashes), cause) };
@@ -140,7 +140,7 @@ export function agentService(parts: AgentParts & HoldPartsParts): ServiceImpl<ty
 }
 
 async function takeBlob(
-  { take }: AgentParts,
+  { take }: AgentDeps,
   requests: AsyncIterator<TakeBlobRequest>,
   signal: AbortSignal,
 ): Promise<WriteResult> {

@@ -31,7 +31,7 @@ import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { firstAborted } from '../call/until-aborted.js';
 import { toConditionMessage, toHealthMessage } from './health-messages.js';
 
-export interface ClusterParts {
+export interface ClusterDeps {
   readonly cluster: Pick<Cluster, 'info'>;
   /** This node. */
   readonly nodeId: string;
@@ -48,13 +48,13 @@ export interface ClusterParts {
   locate(hashes: readonly BlobHash[]): Promise<LocatedReplica[][]>;
 }
 
-export interface ClusterServiceParts extends ClusterParts {
+export interface ClusterServiceDeps extends ClusterDeps {
   readonly clock: Clock;
   readonly serving: ServingState;
 }
 
-export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof ClusterService> {
-  const { nodes, member } = parts;
+export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof ClusterService> {
+  const { nodes, member } = deps;
   return {
     async registerNode(request) {
       await member.register(descriptionIn(request));
@@ -64,21 +64,21 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
       await nodes.remove(nodeId);
       return {};
     },
-    getNode: async ({ nodeId }) => ({ node: toNodeMessage(await knownNode(parts, nodeId)) }),
-    listNodes: (request) => listNodes(parts, request),
+    getNode: async ({ nodeId }) => ({ node: toNodeMessage(await knownNode(deps, nodeId)) }),
+    listNodes: (request) => listNodes(deps, request),
     async updateNodeStatus({ nodeId, status }) {
       await order(nodes, nodeId, fromStatusMessage(status));
-      return { node: toNodeMessage(await knownNode(parts, nodeId)) };
+      return { node: toNodeMessage(await knownNode(deps, nodeId)) };
     },
-    heartbeat: (request) => heartbeat(parts, request),
-    watchNodes: (_request, { signal }) => watchNodes(parts, signal),
+    heartbeat: (request) => heartbeat(deps, request),
+    watchNodes: (_request, { signal }) => watchNodes(deps, signal),
     async locateReplicas({ hashes }) {
       refuseTooMany(hashes.length, limits.batchItemsCountMax, 'hashes');
-      const located = await parts.locate(hashes.map(toHash));
+      const located = await deps.locate(hashes.map(toHash));
       return { blobs: located.map((replicas) => ({ replicas: replicas.map(toReplicaMessage) })) };
     },
     async getClusterInfo() {
-      const [info, health] = await Promise.all([parts.cluster.info(), parts.health.report()]);
+      const [info, health] = await Promise.all([deps.cluster.info(), deps.health.report()]);
       const sum = (of: (node: (typeof info.nodes)[number]) => number) =>
         info.nodes.reduce((total, node) => total + of(node), 0);
       return {
@@ -89,20 +89,20 @@ export function clusterService(parts: ClusterServiceParts): ServiceImpl<typeof C
         dataNodes: sum(({ roles }) => Number(roles.includes('datanode'))),
         capacityBytes: BigInt(sum(({ capacityBytes }) => capacityBytes)),
         usedBytes: BigInt(sum(({ usedBytes }) => usedBytes)),
-        replicas: parts.replicas(),
-        groupsBehind: parts.groupsBehind(),
+        replicas: deps.replicas(),
+        groupsBehind: deps.groupsBehind(),
         healthy: health.state === 'ok',
         stewardNodeId: member.stewardId ?? '',
         health: toHealthMessage(health),
       };
     },
     async getNodeHealth() {
-      const conditions = (await parts.health.ownConditions()).map(toConditionMessage);
-      return { conditions, timeMs: BigInt(parts.clock.now()) };
+      const conditions = (await deps.health.ownConditions()).map(toConditionMessage);
+      return { conditions, timeMs: BigInt(deps.clock.now()) };
     },
     async checkStop(request) {
-      const nodeId = request.nodeId || parts.nodeId;
-      return { nodeId, obstacles: await parts.health.stopObstacles(nodeId) };
+      const nodeId = request.nodeId || deps.nodeId;
+      return { nodeId, obstacles: await deps.health.stopObstacles(nodeId) };
     },
   };
 }
@@ -121,13 +121,13 @@ function descriptionIn({ nodeId, address, roles, zone, capacityBytes, capabiliti
   };
 }
 
-async function knownNode({ member }: ClusterParts, nodeId: string): Promise<KnownNode> {
+async function knownNode({ member }: ClusterDeps, nodeId: string): Promise<KnownNode> {
   const node = (await member.known()).find((each) => each.nodeId === nodeId);
   if (node === undefined) throw noNode(nodeId);
   return node;
 }
 
-async function listNodes({ member }: ClusterParts, request: ListNodesRequest) {
+async function listNodes({ member }: ClusterDeps, request: ListNodesRequest) {
   const { zone, onlyAlive, pageToken, stewardTurn } = request;
   if (stewardTurn !== 0n && BigInt(member.turn ?? 0) !== stewardTurn) {
     throw new CairnError('unavailable', 'this node does not look after the cluster');
@@ -158,7 +158,7 @@ async function order(nodes: Nodes, nodeId: string, state: NodeState | undefined)
   await nodes.setMaintenance(nodeId, state === 'maintenance');
 }
 
-async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServiceParts, request: HeartbeatRequest) {
+async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServiceDeps, request: HeartbeatRequest) {
   const { nodeId, stewardTurn } = request;
   const node = nodes.find(nodeId);
   if (node === undefined) throw noNode(nodeId);
@@ -177,7 +177,7 @@ async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServic
 }
 
 /** Ends when the server drains, so that it does not hold up the drain. */
-async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceParts, signal: AbortSignal) {
+async function* watchNodes({ nodes, member, clock, serving }: ClusterServiceDeps, signal: AbortSignal) {
   /** What was told of each node, by name. */
   let told: ReadonlyMap<string, string> | undefined;
   while (serving.status !== 'draining') {

@@ -7,13 +7,13 @@ import { type Health, HealthCheckResponse_ServingStatus as Status } from '../../
 import type { ServingState } from '../../common/serving-state.js';
 import { firstAborted } from '../call/until-aborted.js';
 
-export interface HealthParts {
+export interface HealthDeps {
   readonly serving: ServingState;
   /** Full names; the empty name asks about the whole server. */
   readonly serviceNames: readonly string[];
 }
 
-export function healthService({ serving, serviceNames }: HealthParts): ServiceImpl<typeof Health> {
+export function healthService({ serving, serviceNames }: HealthDeps): ServiceImpl<typeof Health> {
   const names = new Set(['', ...serviceNames]);
   const current = () => ({ status: serving.status === 'serving' ? Status.SERVING : Status.NOT_SERVING });
   return {

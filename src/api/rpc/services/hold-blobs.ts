@@ -6,7 +6,7 @@ import type { ServingState } from '../../common/serving-state.js';
 import { firstAborted } from '../call/until-aborted.js';
 import { untilDone } from '../call/until-done.js';
 
-export interface HoldPartsParts {
+export interface HoldPartsDeps {
   /** From now on parts stay that are found or stored, or all there are, until the returned function is called. */
   beginHold(ofAll: boolean): Promise<() => void>;
   readonly serving: ServingState;
@@ -15,7 +15,7 @@ export interface HoldPartsParts {
 
 /** Yields once the hold has begun, and then once a second, so that the caller knows of it. */
 export async function* holdParts(
-  { beginHold, serving, clock }: HoldPartsParts,
+  { beginHold, serving, clock }: HoldPartsDeps,
   signal: AbortSignal,
   ofAll = false,
 ): AsyncGenerator<Record<string, never>> {

@@ -23,7 +23,7 @@ import {
   toMetaItem,
   toMetaResult,
 } from './meta-messages.js';
-import { type WatchKeysParts, watchKeys } from './watch-keys.js';
+import { type WatchKeysDeps, watchKeys } from './watch-keys.js';
 
 export function metaCalls(kv: KvStore) {
   return {
@@ -54,13 +54,13 @@ export function metaCalls(kv: KvStore) {
   };
 }
 
-export interface MetaServiceParts extends WatchKeysParts {
+export interface MetaServiceDeps extends WatchKeysDeps {
   readonly kv: KvStore;
   readonly serving: ServingState;
 }
 
-export function metaService(parts: MetaServiceParts): ServiceImpl<typeof MetaService> {
-  const { kv, serving } = parts;
+export function metaService(deps: MetaServiceDeps): ServiceImpl<typeof MetaService> {
+  const { kv, serving } = deps;
   const calls = metaCalls(kv);
   return {
     getKey: calls.getKey,
@@ -70,7 +70,7 @@ export function metaService(parts: MetaServiceParts): ServiceImpl<typeof MetaSer
       return { count: BigInt(await kv.count(fromMetaRange(request.range), readOptions(request))) };
     },
     watchKeys: (request, context) =>
-      untilDraining(serving, context.signal, (ends) => watchKeys(parts, request, answersInJson(context), ends)),
+      untilDraining(serving, context.signal, (ends) => watchKeys(deps, request, answersInJson(context), ends)),
     async compactHistory({ revision }) {
       await kv.compact(Number(revision));
       return {};

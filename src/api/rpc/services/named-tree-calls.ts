@@ -18,9 +18,9 @@ import { refuseIncomplete } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 
-type Parts = Pick<RpcParts, 'store' | 'completeTrees' | 'treeNames'>;
+type Deps = Pick<RpcDeps, 'store' | 'completeTrees' | 'treeNames'>;
 
 type NamedTreeMethod =
   | 'setNamedTree'
@@ -30,13 +30,13 @@ type NamedTreeMethod =
   | 'deleteNamedTree'
   | 'pruneNamedTree';
 
-export function namedTreeCalls(parts: Parts): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
+export function namedTreeCalls(deps: Deps): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
   const names = (): TreeNames => {
-    if (parts.treeNames === undefined) throw new CairnError('unimplemented', 'this server keeps no names of trees');
-    return parts.treeNames;
+    if (deps.treeNames === undefined) throw new CairnError('unimplemented', 'this server keeps no names of trees');
+    return deps.treeNames;
   };
   return {
-    setNamedTree: async (request, context) => ({ tree: message(await setNamedTree(parts, names(), request, context)) }),
+    setNamedTree: async (request, context) => ({ tree: message(await setNamedTree(deps, names(), request, context)) }),
     getNamedTree: async ({ name }) => ({ tree: message(await names().find(name)) }),
     listNamedTrees: (request) => listNamedTrees(names(), request),
     listTreeVersions: (request) => listTreeVersions(names(), request),
@@ -48,13 +48,13 @@ export function namedTreeCalls(parts: Parts): Pick<ServiceImpl<typeof TreeServic
   };
 }
 
-async function setNamedTree(parts: Parts, names: TreeNames, request: SetNamedTreeRequest, { signal }: HandlerContext) {
+async function setNamedTree(deps: Deps, names: TreeNames, request: SetNamedTreeRequest, { signal }: HandlerContext) {
   const { name, host, expectedVersion } = request;
   const tree = toHash(request.tree);
-  const { itemCount, fileBytes } = await TreeReader.open(callNodes(parts.store, signal), tree);
+  const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);
   const expected = expectedVersion === undefined ? undefined : Number(expectedVersion);
   return names.set({ name, tree, host, itemCount, fileBytes, expectedVersion: expected }, () =>
-    refuseIncomplete(parts, tree, signal),
+    refuseIncomplete(deps, tree, signal),
   );
 }
 

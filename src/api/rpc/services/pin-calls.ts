@@ -13,11 +13,11 @@ import { refuseMissingChunks } from '../../../names/file/missing-chunks.js';
 import type { Pin } from '../../../names/pin/pin-rows.js';
 import { type PinnedKind, pinnedKind } from '../../../names/pin/pinned-kind.js';
 import { noPin, type Pins } from '../../../names/pin/pins.js';
-import { refuseIncomplete, type TreeCheckParts } from '../../trees/refuse-incomplete.js';
+import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 
-interface Parts extends TreeCheckParts {
+interface Deps extends TreeCheckDeps {
   readonly pins: Pins;
 }
 
@@ -27,30 +27,28 @@ const kinds: Readonly<Record<PinnedKind, MessageKind>> = {
   file: MessageKind.FILE,
 };
 
-export function pinCalls(
-  parts: Parts,
-): Pick<ServiceImpl<typeof RetentionService>, 'addPin' | 'listPins' | 'removePins'> {
+export function pinCalls(deps: Deps): Pick<ServiceImpl<typeof RetentionService>, 'addPin' | 'listPins' | 'removePins'> {
   return {
-    addPin: async (request, context) => ({ pin: message(await addPin(parts, request, context)) }),
-    listPins: (request) => listPins(parts.pins, request),
+    addPin: async (request, context) => ({ pin: message(await addPin(deps, request, context)) }),
+    listPins: (request) => listPins(deps.pins, request),
     async removePins({ name, hash }) {
-      await parts.pins.remove(name, hash.length === 0 ? undefined : toHash(hash));
+      await deps.pins.remove(name, hash.length === 0 ? undefined : toHash(hash));
       return {};
     },
   };
 }
 
-async function addPin(parts: Parts, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
+async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: HandlerContext): Promise<Pin> {
   const blob = toHash(hash);
   const look = async () => {
     // Also finds out whether the blob is still there.
-    const kind = await pinnedKind(parts.store, blob);
-    const [found] = await parts.store.stat([blob], { held: true });
+    const kind = await pinnedKind(deps.store, blob);
+    const [found] = await deps.store.stat([blob], { held: true });
     if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted meanwhile`);
-    if (kind === 'tree') await refuseIncomplete(parts, blob, signal);
-    if (kind === 'file') await refuseMissingChunks(parts.store, { root: blob }, signal);
+    if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
+    if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);
   };
-  return parts.pins.add({ name, blob, kind: await pinnedKind(parts.store, blob) }, look);
+  return deps.pins.add({ name, blob, kind: await pinnedKind(deps.store, blob) }, look);
 }
 
 async function listPins(pins: Pins, { name: of, pageSize, pageToken }: ListPinsRequest) {

@@ -14,14 +14,14 @@ import type { UnclassifiedBlobs } from '../../../names/reference/unclassified-bl
 import type { Collected, Collector } from '../../../store/gc/collector.js';
 import type { NameUsage, UsageMeter } from '../../../store/gc/usage.js';
 import { authorize } from '../../auth/principal.js';
-import type { TreeCheckParts } from '../../trees/refuse-incomplete.js';
-import { findMissing, type MissingDigestsParts } from '../blobs/missing-digests.js';
+import type { TreeCheckDeps } from '../../trees/refuse-incomplete.js';
+import { findMissing, type MissingDigestsDeps } from '../blobs/missing-digests.js';
 import { principalKey } from '../call/call-state.js';
 import { untilDone } from '../call/until-done.js';
-import { type HoldPartsParts, holdParts } from './hold-blobs.js';
+import { type HoldPartsDeps, holdParts } from './hold-blobs.js';
 import { pinCalls } from './pin-calls.js';
 
-export interface RetentionParts extends Pick<HoldPartsParts, 'beginHold'> {
+export interface RetentionDeps extends Pick<HoldPartsDeps, 'beginHold'> {
   readonly pins: Pins;
   /** What is noted beside the blobs, in order of keys, from behind `after`; none mean the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
@@ -35,22 +35,22 @@ export interface RetentionParts extends Pick<HoldPartsParts, 'beginHold'> {
   whatNeeds(blob: BlobHash): Promise<string | undefined>;
 }
 
-export interface RetentionServiceParts extends RetentionParts, HoldPartsParts, TreeCheckParts, MissingDigestsParts {
+export interface RetentionServiceDeps extends RetentionDeps, HoldPartsDeps, TreeCheckDeps, MissingDigestsDeps {
   /** See `RpcParts`. */
   readonly keptUntil?: (() => number) | undefined;
 }
 
-export function retentionService(parts: RetentionServiceParts): ServiceImpl<typeof RetentionService> {
-  const { collector, usage, store, clock } = parts;
+export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof RetentionService> {
+  const { collector, usage, store, clock } = deps;
   return {
     async *holdParts({ all }, { signal, values }) {
       // As long as somebody holds all parts, nothing is collected.
       if (all) authorize(values.get(principalKey), 'admin');
-      yield* holdParts(parts, signal, all);
+      yield* holdParts(deps, signal, all);
     },
-    extendLease: (request, { signal }) => findMissing(parts, request, signal),
+    extendLease: (request, { signal }) => findMissing(deps, request, signal),
     async *collectParts({ trustMetadata, evictUnclassified }, { signal }) {
-      if (evictUnclassified) await parts.unclassified.allowEviction();
+      if (evictUnclassified) await deps.unclassified.allowEviction();
       let latest: Collected = { blobs: 0, bytes: 0 };
       const onProgress = (collected: Collected) => {
         latest = collected;
@@ -62,10 +62,10 @@ export function retentionService(parts: RetentionServiceParts): ServiceImpl<type
     },
     async explainBlob(request) {
       const hash = toHash(request.hash);
-      const keptUntilMs = BigInt(parts.keptUntil?.() ?? 0);
+      const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
       const [[kept], handle] = await Promise.all([store.stat([hash], { kept: true }), store.open(hash)]);
       await handle?.close();
-      const neededBy = handle && (await parts.whatNeeds(hash));
+      const neededBy = handle && (await deps.whatNeeds(hash));
       return { present: handle !== undefined, kept: kept !== undefined, neededBy: neededBy ?? '', keptUntilMs };
     },
     async *measureNames(_request, { signal }) {
@@ -77,21 +77,21 @@ export function retentionService(parts: RetentionServiceParts): ServiceImpl<type
       }
       yield { totalBytes: BigInt(totalBytes) };
     },
-    ...pinCalls(parts),
+    ...pinCalls(deps),
     async writeNotes({ notes }) {
       if (notes.length > limits.notesInAnswerCountMax) {
         throw new CairnError('invalid_argument', `a request has at most ${limits.notesInAnswerCountMax} notes`);
       }
-      await parts.writeNotes(notes.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
+      await deps.writeNotes(notes.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
       return {};
     },
     async checkMetadata() {
-      await parts.checkMetadata();
+      await deps.checkMetadata();
       return {};
     },
     async listNotes({ after }) {
       const behind = after.length === 0 ? undefined : toHash(after);
-      const found = await parts.listNotes(behind, limits.notesInAnswerCountMax);
+      const found = await deps.listNotes(behind, limits.notesInAnswerCountMax);
       // A damaged one says nothing any more, and its empty value is passed over.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },

@@ -13,21 +13,21 @@ import { damagedRanges } from '../../../store/cas/verify-blob.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { untilDone } from '../call/until-done.js';
 
-export interface ScrubParts {
+export interface ScrubDeps {
   readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow'>;
   /** The store itself: what is read here does not count as used. */
   readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
 }
 
-export interface ScrubServiceParts extends ScrubParts {
+export interface ScrubServiceDeps extends ScrubDeps {
   readonly store: Pick<BlobStore, 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Undefined where there is no metadata that could need blobs. */
   readonly retention?: { whatNeeds(blob: BlobHash): Promise<string | undefined> } | undefined;
 }
 
-export function scrubService(parts: ScrubServiceParts): ServiceImpl<typeof ScrubService> {
-  const { scrubber, damaged, store, clock, retention } = parts;
+export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubService> {
+  const { scrubber, damaged, store, clock, retention } = deps;
   return {
     getScrubState() {
       const { checkedSince, checkedPart, damaged, unreadable } = scrubber.state;

@@ -22,7 +22,7 @@ import type { BlockVersion } from '../../../names/block/block-rows.js';
 import type { BlockPlace, NumberedFiles } from '../../../names/block/numbered-files.js';
 import { concurrently } from '../call/concurrently.js';
 
-export interface StorageServiceParts {
+export interface StorageServiceDeps {
   readonly store: BlobStore;
   readonly numberedFiles: NumberedFiles;
 }
@@ -32,38 +32,38 @@ type BlockMessage = MessageInitShape<typeof BlockSchema>;
 /** Bytes of a block's message beside its data, at most. */
 const headBytes = 32;
 
-export function storageService(parts: StorageServiceParts): ServiceImpl<typeof StorageService> {
+export function storageService(deps: StorageServiceDeps): ServiceImpl<typeof StorageService> {
   return {
-    read: async (request, { signal }) => ({ blocks: await readAll(parts, request, signal) }),
+    read: async (request, { signal }) => ({ blocks: await readAll(deps, request, signal) }),
     async *streamRead(request, { signal }) {
-      const { file, start, end } = await wanted(parts, request);
-      for await (const place of parts.numberedFiles.places(file, start, end)) {
+      const { file, start, end } = await wanted(deps, request);
+      for await (const place of deps.numberedFiles.places(file, start, end)) {
         refuseWhenCanceled(signal);
-        yield { block: await readBlock(parts.store, place) };
+        yield { block: await readBlock(deps.store, place) };
       }
     },
-    write: async (request) => ({ blockIdx: BigInt(await write(parts, request)) }),
-    streamWrite: async (requests, context) => ({ blockIdx: await writeStream(parts, requests, context) }),
+    write: async (request) => ({ blockIdx: BigInt(await write(deps, request)) }),
+    streamWrite: async (requests, context) => ({ blockIdx: await writeStream(deps, requests, context) }),
   };
 }
 
-async function readAll(parts: StorageServiceParts, request: Read_Request, signal: AbortSignal) {
-  const { file, start, end } = await wanted(parts, request);
+async function readAll(deps: StorageServiceDeps, request: Read_Request, signal: AbortSignal) {
+  const { file, start, end } = await wanted(deps, request);
   const places: BlockPlace[] = [];
   let bytes = 0;
-  for await (const place of parts.numberedFiles.places(file, start, end)) {
+  for await (const place of deps.numberedFiles.places(file, start, end)) {
     places.push(place);
     bytes += headBytes + (place.block?.bytes ?? 0);
     if (bytes > limits.answerBytesMax) {
       throw new CairnError('too_large', 'these blocks do not fit into one answer: StreamRead sends any number');
     }
   }
-  return concurrently(places, limits.blocksAtOnceCountMax, signal, (place) => readBlock(parts.store, place));
+  return concurrently(places, limits.blocksAtOnceCountMax, signal, (place) => readBlock(deps.store, place));
 }
 
 /** The version that is asked for, and from which place to before which. */
 async function wanted(
-  { numberedFiles }: StorageServiceParts,
+  { numberedFiles }: StorageServiceDeps,
   { ino, startBlockIdx, endBlockIdx, historyVersion }: Read_Request,
 ): Promise<{ readonly file: BlockVersion; readonly start: number; readonly end: number }> {
   const file = await numberedFiles.find(ino, historyVersion === undefined ? undefined : Number(historyVersion));
@@ -92,7 +92,7 @@ async function readBlock(store: BlobStore, { index, block }: BlockPlace): Promis
 }
 
 function write(
-  { numberedFiles }: StorageServiceParts,
+  { numberedFiles }: StorageServiceDeps,
   { ino, blockIdx, blockData, crc32: expected }: WriteBlock_Request,
 ): Promise<number> {
   checkSize(blockData);
@@ -103,7 +103,7 @@ function write(
 }
 
 async function writeStream(
-  { numberedFiles }: StorageServiceParts,
+  { numberedFiles }: StorageServiceDeps,
   requests: AsyncIterable<StreamWrite_Request>,
   { signal }: HandlerContext,
 ): Promise<bigint[]> {

@@ -19,7 +19,7 @@ import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { untilAborted } from '../call/until-aborted.js';
 
-export interface StreamServiceParts {
+export interface StreamServiceDeps {
   readonly streams: LiveStreams;
   readonly clock: Pick<Clock, 'now'>;
   /** Counts the readers of a stream at other nodes. */
@@ -28,23 +28,23 @@ export interface StreamServiceParts {
 
 const listName = 'cairn.v1.StreamService/ListStreams';
 
-export function streamService(parts: StreamServiceParts): ServiceImpl<typeof StreamService> {
-  const { streams, readersElsewhere = async () => 0 } = parts;
+export function streamService(deps: StreamServiceDeps): ServiceImpl<typeof StreamService> {
+  const { streams, readersElsewhere = async () => 0 } = deps;
   const statusOf = async (stream: StreamRow) => {
-    const [status, others] = await Promise.all([statusMessage(parts, stream), readersElsewhere(stream.key)]);
+    const [status, others] = await Promise.all([statusMessage(deps, stream), readersElsewhere(stream.key)]);
     return { ...status, stats: { ...status.stats, viewerCount: status.stats.viewerCount + others } };
   };
   return {
-    publish: (requests, { signal }) => publish(parts, requests, signal),
+    publish: (requests, { signal }) => publish(deps, requests, signal),
     async appendRecords({ streamKey, records, atOffset, ...request }) {
       const at = atOffset === undefined ? undefined : Number(atOffset);
       const options = { ...openOptions(request), at };
-      const tail = await streams.append(streamKey, fromMessages(parts, records), options);
+      const tail = await streams.append(streamKey, fromMessages(deps, records), options);
       return { streamId: tail.id, endOffset: BigInt(tail.end) };
     },
-    subscribe: (request, context) => subscribe(parts, request, context),
+    subscribe: (request, context) => subscribe(deps, request, context),
     getStreamStatus: async ({ streamKey }) => statusOf(await streams.find(streamKey)),
-    listStreams: (request) => listStreams(parts, request),
+    listStreams: (request) => listStreams(deps, request),
     async stopStream({ streamKey, waitForBlob }, { signal }) {
       const stopped = await streams.stop(streamKey);
       return { status: await statusOf(waitForBlob ? await streams.settled(stopped, signal) : stopped) };
@@ -56,17 +56,17 @@ export function streamService(parts: StreamServiceParts): ServiceImpl<typeof Str
   };
 }
 
-async function* publish(parts: StreamServiceParts, requests: AsyncIterable<PublishRequest>, signal: AbortSignal) {
+async function* publish(deps: StreamServiceDeps, requests: AsyncIterable<PublishRequest>, signal: AbortSignal) {
   const incoming = untilAborted(requests, signal);
   const first = await incoming.next();
   if (first.done) throw new CairnError('failed_precondition', 'the first message must name the stream');
   const { streamKey, publisherId } = first.value;
   const publisher = publisherId === '' ? undefined : publisherId;
-  const writer = await parts.streams.publish(streamKey, { ...openOptions(first.value), publisher });
+  const writer = await deps.streams.publish(streamKey, { ...openOptions(first.value), publisher });
   const answer = (end: number) => ({ streamId: writer.id, endOffset: BigInt(end) });
   async function* records() {
-    yield fromMessages(parts, first.value!.records);
-    for await (const request of incoming) yield fromMessages(parts, request.records);
+    yield fromMessages(deps, first.value!.records);
+    for await (const request of incoming) yield fromMessages(deps, request.records);
   }
   const taking = writer.takeAll(records());
   try {
@@ -80,7 +80,7 @@ async function* publish(parts: StreamServiceParts, requests: AsyncIterable<Publi
 }
 
 async function* subscribe(
-  { streams }: StreamServiceParts,
+  { streams }: StreamServiceDeps,
   { streamKey, streamId, fromOffset }: SubscribeRequest,
   { signal }: HandlerContext,
 ) {
@@ -102,21 +102,21 @@ async function* subscribe(
   }
 }
 
-async function listStreams(parts: StreamServiceParts, { pageSize, pageToken }: ListStreamsRequest) {
-  const { streams } = parts;
+async function listStreams(deps: StreamServiceDeps, { pageSize, pageToken }: ListStreamsRequest) {
+  const { streams } = deps;
   const limit = shortPageCount(pageSize);
   const after = pageToken === '' ? undefined : Buffer.from(decodePageToken(listName, pageToken)).toString();
   // One more than the page has room for shows whether there is another page.
   const [found, total] = await Promise.all([streams.list({ after, limit: limit + 1 }), streams.count()]);
   const page = found.slice(0, limit);
   return {
-    streams: await Promise.all(page.map((stream) => statusMessage(parts, stream))),
+    streams: await Promise.all(page.map((stream) => statusMessage(deps, stream))),
     nextPageToken: found.length > limit ? encodePageToken(listName, Buffer.from(page.at(-1)!.key)) : '',
     totalCount: BigInt(total),
   };
 }
 
-async function statusMessage({ streams }: StreamServiceParts, stream: StreamRow) {
+async function statusMessage({ streams }: StreamServiceDeps, stream: StreamRow) {
   const { key, id, contentType, startedAt, over, blob } = stream;
   const { size, nodeId = '', bitRate, readers } = await streams.status(stream);
   return {
@@ -131,7 +131,7 @@ function openOptions({ streamId, contentType }: Pick<PublishRequest, 'streamId' 
   return { id: streamId === '' ? undefined : streamId, contentType };
 }
 
-function fromMessages({ clock }: StreamServiceParts, records: readonly RecordMessage[]): StreamRecord[] {
+function fromMessages({ clock }: StreamServiceDeps, records: readonly RecordMessage[]): StreamRecord[] {
   return records.map(({ type, timestampMs, data }) => ({
     isMetadata: type === Type.METADATA,
     timestamp: timestampMs === undefined ? clock.now() : Number(timestampMs),

@@ -20,28 +20,28 @@ import { answersInJson } from '../blobs/batch-call.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import type { RpcParts } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { namedTreeCalls } from './named-tree-calls.js';
 import { itemMessageBytes, toItemMessage } from './tree-item-message.js';
 
-type Parts = Pick<RpcParts, 'store' | 'completeTrees' | 'treeNames'>;
+type Deps = Pick<RpcDeps, 'store' | 'completeTrees' | 'treeNames'>;
 
-export function treeService(parts: Parts): ServiceImpl<typeof TreeService> {
+export function treeService(deps: Deps): ServiceImpl<typeof TreeService> {
   return {
-    statTree: (request, { signal }) => statTree(parts, request, signal),
-    listTree: (request, context) => listTree(parts, request, context),
-    diffTrees: (request, context) => listChanges(parts, request, context),
-    checkTree: (request, { signal }) => checkTree(parts, request, signal),
-    ...namedTreeCalls(parts),
+    statTree: (request, { signal }) => statTree(deps, request, signal),
+    listTree: (request, context) => listTree(deps, request, context),
+    diffTrees: (request, context) => listChanges(deps, request, context),
+    checkTree: (request, { signal }) => checkTree(deps, request, signal),
+    ...namedTreeCalls(deps),
   };
 }
 
-async function statTree({ store }: Parts, { tree }: StatTreeRequest, signal: AbortSignal) {
+async function statTree({ store }: Deps, { tree }: StatTreeRequest, signal: AbortSignal) {
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(store, signal), toHash(tree));
   return { itemCount: BigInt(itemCount), fileBytes: BigInt(fileBytes) };
 }
 
-async function listTree({ store }: Parts, request: ListTreeRequest, context: HandlerContext) {
+async function listTree({ store }: Deps, request: ListTreeRequest, context: HandlerContext) {
   const { path } = request;
   const root = toHash(request.tree);
   if (path !== '') checkPath(path);
@@ -58,7 +58,7 @@ async function listTree({ store }: Parts, request: ListTreeRequest, context: Han
   };
 }
 
-async function listChanges({ store }: Parts, request: DiffTreesRequest, context: HandlerContext) {
+async function listChanges({ store }: Deps, request: DiffTreesRequest, context: HandlerContext) {
   const [before, after] = [toHash(request.oldTree), toHash(request.newTree)];
   const list = listName('DiffTrees', hashHex(before), hashHex(after));
   const count = pageCount(request.pageSize);
@@ -79,7 +79,7 @@ async function listChanges({ store }: Parts, request: DiffTreesRequest, context:
   };
 }
 
-async function checkTree({ store, completeTrees }: Parts, { tree, asParts }: CheckTreeRequest, signal: AbortSignal) {
+async function checkTree({ store, completeTrees }: Deps, { tree, asParts }: CheckTreeRequest, signal: AbortSignal) {
   const root = toHash(tree);
   const kept = asParts ? undefined : true;
   const missing = new Map<string, Digest>();

@@ -8,14 +8,14 @@ import type { KvStore } from '../../../meta/kv.js';
 import { besides } from '../call/merge-streams.js';
 import { eventRuns, fromMetaRange, toMetaEvent } from './meta-messages.js';
 
-export interface WatchKeysParts {
+export interface WatchKeysDeps {
   readonly kv: Pick<KvStore, 'range' | 'watch'>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
 /** Fails with `unavailable` when this server is cut off from changes, which the client could not notice. `json`: as it is sent. */
 export async function* watchKeys(
-  { kv, clock }: WatchKeysParts,
+  { kv, clock }: WatchKeysDeps,
   request: Pick<WatchKeysRequest, 'range' | 'from' | 'withProgress'>,
   json: boolean,
   signal: AbortSignal,

@@ -27,7 +27,7 @@ interface FailedAttemptOptions {
   readonly isRepeatedAtOnce?: boolean | undefined;
 }
 
-export interface AttemptParts {
+export interface AttemptDeps {
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -37,7 +37,7 @@ export interface AttemptParts {
  * `millisecondsMax`. An attempt should be given up after the silence that it is told, and when the signal is raised.
  */
 export async function repeatAttempts<T>(
-  { clock, random }: AttemptParts,
+  { clock, random }: AttemptDeps,
   signal: AbortSignal,
   attempt: (silenceMillisecondsMax: number) => Promise<T>,
   millisecondsMax: number = limits.objectCallMillisecondsMax,

@@ -3,14 +3,14 @@
 
 import { CairnError } from '../../../base/errors.js';
 import type { AccessKeys } from './access-keys.js';
-import type { AttemptParts } from './attempts.js';
+import type { AttemptDeps } from './attempts.js';
 import { type AwsSettings, readAwsSettings, type Surroundings } from './aws-settings.js';
 import { type BucketAddress, parseEndpoint } from './bucket-address.js';
 import { assumeRole, type WebIdentity } from './web-identity.js';
 
 /** Reads everything anew, since others may replace what is in the files. */
-export async function findKeys(address: BucketAddress, parts: AttemptParts & Surroundings): Promise<AccessKeys> {
-  const settings = await readAwsSettings(parts);
+export async function findKeys(address: BucketAddress, deps: AttemptDeps & Surroundings): Promise<AccessKeys> {
+  const settings = await readAwsSettings(deps);
   const { variables, profile, profileName } = settings;
   const inEnvironment = accessKeys(
     variables.AWS_ACCESS_KEY_ID,
@@ -20,7 +20,7 @@ export async function findKeys(address: BucketAddress, parts: AttemptParts & Sur
   if (inEnvironment !== undefined) return inEnvironment;
   const tokenFile = variables.AWS_WEB_IDENTITY_TOKEN_FILE ?? profile.get('web_identity_token_file');
   if (tokenFile !== undefined) {
-    return assumeRole(await readIdentity(tokenFile, parts, settings, address), parts);
+    return assumeRole(await readIdentity(tokenFile, deps, settings, address), deps);
   }
   const inProfile = accessKeys(
     profile.get('aws_access_key_id'),

@@ -9,12 +9,12 @@ import { formatTime, parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { RenewedKeys } from './access-keys.js';
-import { type AttemptParts, FailedAttempt, repeatAttempts } from './attempts.js';
+import { type AttemptDeps, FailedAttempt, repeatAttempts } from './attempts.js';
 import type { BucketAddress } from './bucket-address.js';
 import { exchange, type HttpAnswer, type HttpBody, openAgent, sizeOf } from './exchange.js';
 import { RefusedCall, refusalError, refusalIn } from './refusal.js';
 
-export interface S3Parts extends AttemptParts {
+export interface S3Deps extends AttemptDeps {
   readonly address: BucketAddress;
   readonly keys: RenewedKeys;
 }
@@ -33,7 +33,7 @@ export interface S3Request {
 }
 
 export class S3Calls {
-  readonly #parts: S3Parts;
+  readonly #deps: S3Deps;
   readonly #agent: Agent;
   readonly #partAgent: Agent;
   readonly #underWay = new Set<AbortController>();
@@ -41,15 +41,15 @@ export class S3Calls {
   /** What must be added to our clock. */
   #clockOffset = 0;
 
-  constructor(parts: S3Parts) {
-    this.#parts = parts;
-    this.#agent = openAgent(parts.address.origin, limits.objectConnectionsCountMax);
-    this.#partAgent = openAgent(parts.address.origin, limits.objectPartConnectionsCountMax);
+  constructor(deps: S3Deps) {
+    this.#deps = deps;
+    this.#agent = openAgent(deps.address.origin, limits.objectConnectionsCountMax);
+    this.#partAgent = openAgent(deps.address.origin, limits.objectPartConnectionsCountMax);
   }
 
   /** The bucket and its server, for errors. */
   get #place(): string {
-    const { bucket, origin } = this.#parts.address;
+    const { bucket, origin } = this.#deps.address;
     return `bucket ${bucket} at ${origin.origin}`;
   }
 
@@ -68,14 +68,14 @@ export class S3Calls {
     signal?.addEventListener('abort', cancel);
     this.#underWay.add(ending);
     const { body = [], answerBytes = 0 } = request;
-    const stopTimer = this.#parts.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
+    const stopTimer = this.#deps.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
       ending.abort(new FailedAttempt('the answer takes too long')),
     );
     try {
       const hash = await this.#hashBody(body);
       const attempt = (silence: number) => this.#attempt(request, hash, accept, silence, ending.signal);
       // How long an answer is nobody knows, so it does not count: a small read would wait for minutes where nothing answers.
-      return await repeatAttempts(this.#parts, ending.signal, attempt, millisecondsFor(sizeOf(body)));
+      return await repeatAttempts(this.#deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
     } catch (error) {
       throw this.#withPlace(error, request);
     } finally {
@@ -100,7 +100,7 @@ export class S3Calls {
     silenceMillisecondsMax: number,
     signal: AbortSignal,
   ): Promise<T> {
-    const { address, keys, clock } = this.#parts;
+    const { address, keys, clock } = this.#deps;
     const { method, body = [] } = request;
     const signers = await keys.current();
     const { accessKeyId, secretAccessKey, sessionToken } = signers;
@@ -146,7 +146,7 @@ export class S3Calls {
   /** Takes the server's time if ours is wrong. Returns whether it was. */
   #setClock({ headers }: HttpAnswer): boolean {
     const theirs = parseTime(headers.date ?? '');
-    const offset = theirs - this.#parts.clock.now();
+    const offset = theirs - this.#deps.clock.now();
     // Not so if the server has told no time.
     const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
     if (isWrong) this.#clockOffset = offset;
@@ -155,7 +155,7 @@ export class S3Calls {
 
   /** TLS protects the body by itself. Without it, the server checks what it received. */
   async #hashBody(body: HttpBody): Promise<string> {
-    if (this.#parts.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
+    if (this.#deps.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
     const hash = createHash('sha256');
     if ('read' in body) for await (const piece of body.read()) hash.update(piece);
     else for (const piece of body) hash.update(piece);
@@ -169,7 +169,7 @@ export class S3Calls {
     }
     if (!(error instanceof RefusedCall)) return error;
     const { refusal, message } = error;
-    const { region } = this.#parts.address;
+    const { region } = this.#deps.address;
     const isElsewhere = refusal.region !== undefined && refusal.region !== region;
     const advice = isElsewhere
       ? `. The bucket is in the region ${refusal.region}, not in ${region}: set AWS_REGION`

@@ -10,7 +10,7 @@ import type { HttpAnswer } from './exchange.js';
 import { deleteUploads, putInParts } from './multipart.js';
 import { isRefusal, RefusedCall } from './refusal.js';
 import { bytesOfRange, readXml, requireAllDeleted, requireEtag, requireText } from './responses.js';
-import { S3Calls, type S3Parts } from './s3-calls.js';
+import { S3Calls, type S3Deps } from './s3-calls.js';
 import { childrenNamed, encodeXml, textOf } from './xml.js';
 
 export class S3ObjectStore implements ObjectStore {
@@ -20,9 +20,9 @@ export class S3ObjectStore implements ObjectStore {
   /** Some servers cannot delete many objects at once. */
   #deletesSingly = false;
 
-  constructor(parts: S3Parts) {
-    this.#calls = new S3Calls(parts);
-    this.#folder = parts.address.folder;
+  constructor(deps: S3Deps) {
+    this.#calls = new S3Calls(deps);
+    this.#folder = deps.address.folder;
   }
 
   async put(name: string, pieces: readonly Uint8Array[], { signal }: ObjectCallOptions = {}): Promise<void> {

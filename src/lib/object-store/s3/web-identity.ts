@@ -5,7 +5,7 @@ import { parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AccessKeys } from './access-keys.js';
-import { type AttemptParts, FailedAttempt, repeatAttempts } from './attempts.js';
+import { type AttemptDeps, FailedAttempt, repeatAttempts } from './attempts.js';
 import { exchange, openAgent } from './exchange.js';
 import { refusalError, refusalIn } from './refusal.js';
 import { parseXml, textOf, type XmlElement } from './xml.js';
@@ -20,7 +20,7 @@ export interface WebIdentity {
 
 export async function assumeRole(
   { origin, roleArn, sessionName, token }: WebIdentity,
-  parts: AttemptParts,
+  deps: AttemptDeps,
 ): Promise<AccessKeys> {
   const agent = openAgent(origin, 1);
   const form = new URLSearchParams({
@@ -38,7 +38,7 @@ export async function assumeRole(
   };
   const { signal } = new AbortController();
   try {
-    return await repeatAttempts(parts, signal, async (silenceMillisecondsMax) => {
+    return await repeatAttempts(deps, signal, async (silenceMillisecondsMax) => {
       const answer = await exchange({
         ...{ agent, origin, method: 'POST', path: '/', headers, body: [body] },
         ...{ answerBytesMax: limits.objectAnswerBytesMax, silenceMillisecondsMax, signal },

@@ -13,7 +13,7 @@ import type { Operation } from '../../../meta/kv.js';
 import { FileCatalog } from '../file-catalog.js';
 import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
-import type { FileServiceParts } from '../file-service.js';
+import type { FileServiceDeps } from '../file-service.js';
 import { firstChunks } from '../list-chunks.js';
 import { CopyingStore } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
@@ -39,11 +39,11 @@ import {
   noSuchUpload,
   readUpload,
   UploadWriter,
-  type UploadWriterParts,
+  type UploadWriterDeps,
   uploadUnchanged,
 } from './upload-writer.js';
 
-export interface UploadSessionsParts extends FileServiceParts, Pick<UploadWriterParts, 'staging' | 'isShared'> {
+export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
   /** Called with the errors of work in the background. */
   readonly report: (error: unknown) => void;
 }
@@ -95,7 +95,7 @@ export interface AppendOptions {
 }
 
 export class UploadSessions {
-  readonly #parts: UploadSessionsParts;
+  readonly #deps: UploadSessionsDeps;
   readonly #catalog: FileCatalog;
   readonly #leases: UploadLeases;
   /** No session expires before this time, since no client could continue while the server was not running. */
@@ -104,11 +104,11 @@ export class UploadSessions {
   #cancelSweep = () => {};
   #sweeping: Promise<void> = Promise.resolve();
 
-  constructor(parts: UploadSessionsParts) {
-    this.#parts = parts;
-    this.#catalog = parts.catalog ?? new FileCatalog(parts);
-    this.#leases = new UploadLeases(parts.clock);
-    this.#expiresFrom = parts.clock.now() + limits.uploadReturnMilliseconds;
+  constructor(deps: UploadSessionsDeps) {
+    this.#deps = deps;
+    this.#catalog = deps.catalog ?? new FileCatalog(deps);
+    this.#leases = new UploadLeases(deps.clock);
+    this.#expiresFrom = deps.clock.now() + limits.uploadReturnMilliseconds;
   }
 
   /** Looks for expired sessions now, and then every `uploadSweepMilliseconds`, until it is closed. */
@@ -130,7 +130,7 @@ export class UploadSessions {
     }
     await this.#catalog.checkNew({ name, ifExists });
     await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { held: true });
-    const { kv, clock, random, chunking } = this.#parts;
+    const { kv, clock, random, chunking } = this.#deps;
     const uploadId = `u_${uniqueName(random)}`;
     const createdAt = clock.now();
     const expiresAt = createdAt + limits.uploadLifeMilliseconds;
@@ -145,13 +145,13 @@ export class UploadSessions {
 
   /** Throws `not_found` if there is no such session, or it is complete. */
   async info(uploadId: string): Promise<UploadInfo> {
-    return this.#info((await readUpload(this.#parts.kv, uploadId)).row);
+    return this.#info((await readUpload(this.#deps.kv, uploadId)).row);
   }
 
   /** The sessions that are not complete, in order of their ids. */
   async list(request: PageRequest = {}): Promise<PageOf<UploadInfo>> {
     const resolved = resolvePage(request);
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     const range = prefixRange(uploadKeys.sessions());
     const rows = (await readPage(kv, range, resolved)).map(({ value }) => decodeUploadRow(value));
     return {
@@ -164,7 +164,7 @@ export class UploadSessions {
 
   /** Checksums of all bytes that are durable, in order. Throws `not_found` if there is no such session. */
   chunks(uploadId: string, request: PageRequest = {}): Promise<PageOf<ReceivedChunk>> {
-    return receivedChunks(this.#parts, uploadId, request);
+    return receivedChunks(this.#deps, uploadId, request);
   }
 
   /**
@@ -180,7 +180,7 @@ export class UploadSessions {
     { signal, when, sender, after }: AppendOptions = {},
   ): Promise<UploadInfo> {
     return this.#working(uploadId, async (lease) => {
-      const held = await readUpload(this.#parts.kv, uploadId);
+      const held = await readUpload(this.#deps.kv, uploadId);
       when?.(this.#info(held.row));
       if (held.row.offset !== offset) throw otherOffset(held.row);
       if (after !== undefined && held.row.sender !== after) throw changedByAnother(uploadId);
@@ -204,7 +204,7 @@ export class UploadSessions {
       const done = await this.#findDone(uploadId);
       if (done !== undefined) return done;
       try {
-        return await this.#complete(await readUpload(this.#parts.kv, uploadId), when);
+        return await this.#complete(await readUpload(this.#deps.kv, uploadId), when);
       } catch (error) {
         // Another server may have completed it meanwhile, for the same client, who has lost the connection there and asks again.
         const doneThere = await this.#findDone(uploadId).catch(() => undefined);
@@ -216,15 +216,15 @@ export class UploadSessions {
 
   /** What `complete` has returned, if the session is complete. */
   async #findDone(uploadId: string): Promise<CompletedUpload | undefined> {
-    const item = isUploadId(uploadId) ? await this.#parts.kv.get(uploadKeys.done(uploadId)) : undefined;
+    const item = isUploadId(uploadId) ? await this.#deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
     const { fileId, version, metadata } = decodeDoneRow(item.value);
     const { info, manifest } = await this.#catalog.find(fileId, version);
-    return { ...info, chunks: await firstChunks(this.#parts.store, manifest), metadata };
+    return { ...info, chunks: await firstChunks(this.#deps.store, manifest), metadata };
   }
 
   async #complete(held: HeldUpload, when: Condition | undefined): Promise<CompletedUpload> {
-    const { store, staging } = this.#parts;
+    const { store, staging } = this.#deps;
     const { uploadId, size, offset, tail, name, contentType, ifExists, metadata } = held.row;
     if (offset < size) {
       const subject = { kind: 'upload', id: uploadId } as const;
@@ -233,10 +233,10 @@ export class UploadSessions {
     const writer = await this.#openWriter(held);
     try {
       const manifest = await writer.finish();
-      const { deletedCount } = this.#parts.retention;
+      const { deletedCount } = this.#deps.retention;
       await refuseMissingChunks(store, manifest).catch(async (error: unknown) => {
         // Only a new upload brings the missing blobs back. If the session stayed, clients would continue it instead.
-        if (errorCode(error) === 'conflict') await dropUpload(this.#parts, held);
+        if (errorCode(error) === 'conflict') await dropUpload(this.#deps, held);
         throw error;
       });
       const beside = this.#endOf(held);
@@ -253,17 +253,17 @@ export class UploadSessions {
     if (when !== undefined) when(await this.info(uploadId));
     await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was given up'));
     await this.#working(uploadId, async () => {
-      const held = await readUpload(this.#parts.kv, uploadId);
+      const held = await readUpload(this.#deps.kv, uploadId);
       when?.(this.#info(held.row));
-      await dropUpload(this.#parts, held);
+      await dropUpload(this.#deps, held);
     });
   }
 
   /** Forgets a complete session; its file stays. Throws `not_found` if there is no such session. */
   async forget(uploadId: string): Promise<void> {
     const key = uploadKeys.done(uploadId);
-    if (!isUploadId(uploadId) || (await this.#parts.kv.get(key)) === undefined) throw noSuchUpload(uploadId);
-    await this.#parts.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
+    if (!isUploadId(uploadId) || (await this.#deps.kv.get(key)) === undefined) throw noSuchUpload(uploadId);
+    await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
   }
 
   /** Interrupts the requests under way, and waits for them. The bytes that they have received are durable. */
@@ -277,7 +277,7 @@ export class UploadSessions {
   /** Deletes expired sessions. Rejects if that fails. */
   async sweep(): Promise<void> {
     await sweepUploads({
-      ...this.#parts,
+      ...this.#deps,
       expiresFrom: this.#expiresFrom,
       unlessHeld: async (uploadId, work) => {
         if (!this.#closed && !this.#leases.isHeld(uploadId)) await this.#working(uploadId, work);
@@ -286,8 +286,8 @@ export class UploadSessions {
   }
 
   #sweepRegularly(): void {
-    this.#sweeping = this.sweep().catch(this.#parts.report);
-    this.#cancelSweep = this.#parts.clock.after(limits.uploadSweepMilliseconds, () => {
+    this.#sweeping = this.sweep().catch(this.#deps.report);
+    this.#cancelSweep = this.#deps.clock.after(limits.uploadSweepMilliseconds, () => {
       void this.#sweeping.then(() => {
         if (!this.#closed) this.#sweepRegularly();
       });
@@ -308,7 +308,7 @@ export class UploadSessions {
 
   /** Throws `conflict` if staged bytes were lost. The session's row has then been set back to an earlier offset. */
   async #openWriter(held: HeldUpload): Promise<UploadWriter> {
-    const writer = await UploadWriter.open({ ...this.#parts, store: this.#storeFor(held.row) }, held);
+    const writer = await UploadWriter.open({ ...this.#deps, store: this.#storeFor(held.row) }, held);
     if (writer.offset === held.row.offset) return writer;
     try {
       await writer.save();
@@ -319,13 +319,13 @@ export class UploadSessions {
   }
 
   #storeFor({ copiesMin }: Pick<UploadRow, 'copiesMin'>): BlobStore {
-    return copiesMin ? new CopyingStore(this.#parts.store, copiesMin) : this.#parts.store;
+    return copiesMin ? new CopyingStore(this.#deps.store, copiesMin) : this.#deps.store;
   }
 
   /** What ends a session in the transaction that adds its version. */
   #endOf(held: HeldUpload): Beside {
     const { uploadId, metadata } = held.row;
-    const { kv, clock } = this.#parts;
+    const { kv, clock } = this.#deps;
     const expiresAt = clock.now() + limits.uploadLifeMilliseconds;
     return {
       compares: [uploadUnchanged(held)],

@@ -10,14 +10,14 @@ import { savedNeed } from '../file-roots.js';
 import { decodeDoneRow, decodeUploadRow, uploadKeys } from '../upload-rows.js';
 import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js';
 
-export interface DropParts {
+export interface DropDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly retention: Pick<Retention, 'letGo'>;
   readonly kv: KvStore;
   readonly staging: StagingArea;
 }
 
-export interface SweepParts extends DropParts {
+export interface SweepDeps extends DropDeps {
   readonly clock: Clock;
   /** No session expires before this time. */
   readonly expiresFrom: number;
@@ -34,7 +34,7 @@ export function deletesOf(uploadId: string): readonly Operation[] {
 }
 
 /** Deletes a session, unless it was changed since it was read. */
-export async function dropUpload({ store, retention, kv, staging }: DropParts, held: HeldUpload): Promise<void> {
+export async function dropUpload({ store, retention, kv, staging }: DropDeps, held: HeldUpload): Promise<void> {
   const { uploadId, tail } = held.row;
   const saved = await kv.get(uploadKeys.chunks(uploadId));
   const { succeeded } = await kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
@@ -43,22 +43,22 @@ export async function dropUpload({ store, retention, kv, staging }: DropParts, h
   if (tail !== undefined) await staging.remove(tail.name);
 }
 
-async function dropExpired(parts: SweepParts): Promise<void> {
-  const { kv, clock, expiresFrom, unlessHeld } = parts;
+async function dropExpired(deps: SweepDeps): Promise<void> {
+  const { kv, clock, expiresFrom, unlessHeld } = deps;
   const now = clock.now();
   if (now < expiresFrom) return;
   for await (const { value, revision } of keysOf(kv, prefixRange(uploadKeys.sessions()))) {
     const row = decodeUploadRow(value);
-    if (row.expiresAt <= now) await unlessHeld(row.uploadId, () => dropUpload(parts, { row, revision }));
+    if (row.expiresAt <= now) await unlessHeld(row.uploadId, () => dropUpload(deps, { row, revision }));
   }
   for await (const { key, value } of keysOf(kv, prefixRange(uploadKeys.allDone()))) {
     if (decodeDoneRow(value).expiresAt <= now) await kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
   }
 }
 
-export async function sweepUploads(parts: SweepParts): Promise<void> {
-  const { kv, staging, unlessHeld } = parts;
-  await dropExpired(parts);
+export async function sweepUploads(deps: SweepDeps): Promise<void> {
+  const { kv, staging, unlessHeld } = deps;
+  await dropExpired(deps);
   for (const name of await staging.names()) {
     const uploadId = name.split('.')[0]!;
     if (!isUploadId(uploadId)) continue;

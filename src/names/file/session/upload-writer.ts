@@ -11,11 +11,11 @@ import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-b
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
 import { ChunkWriter } from '../chunk-writer.js';
 import { builderNeed } from '../file-roots.js';
-import type { FileServiceParts } from '../file-service.js';
+import type { FileServiceDeps } from '../file-service.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { StagedTail, TailSpill } from './staged-tail.js';
 
-export interface UploadWriterParts extends Pick<FileServiceParts, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
+export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
   readonly staging: StagingArea;
   /** Whether other nodes may go on with an upload, which have the same store and metadata, but not what is staged here. */
   readonly isShared: () => boolean;
@@ -49,7 +49,7 @@ export function uploadUnchanged({ row, revision }: HeldUpload): Compare {
 
 /** Calls must not overlap, and the last one must be `close`. After a failure, only `close` may be called. */
 export class UploadWriter {
-  readonly #parts: UploadWriterParts;
+  readonly #deps: UploadWriterDeps;
   readonly #writer: ChunkWriter;
   #held: HeldUpload;
   #savedAt: number;
@@ -63,16 +63,16 @@ export class UploadWriter {
   /** Ends the protection of blobs that the row does not name yet. */
   readonly #release: () => void;
 
-  private constructor(parts: UploadWriterParts, held: HeldUpload, builder: ManifestBuilder) {
-    const { store, budget } = parts;
-    this.#parts = parts;
+  private constructor(deps: UploadWriterDeps, held: HeldUpload, builder: ManifestBuilder) {
+    const { store, budget } = deps;
+    this.#deps = deps;
     this.#held = held;
-    this.#savedAt = parts.clock.monotonic();
+    this.#savedAt = deps.clock.monotonic();
     this.#storedCut = builder.bytes;
     const openSpill = async () => new TailSpill(store, await this.#openTail());
     this.#writer = new ChunkWriter({ store, chunking: held.row.chunking, budget, openSpill, builder });
     const need = builderNeed(store, builder);
-    this.#release = parts.retention.hold({
+    this.#release = deps.retention.hold({
       mark: (marks) => {
         if (this.#tailBlob !== undefined) marks.add(this.#tailBlob);
         return need.mark(marks);
@@ -81,11 +81,11 @@ export class UploadWriter {
   }
 
   /** Continues where the row says. If the tail is gone or damaged, `offset` is less than in the row. */
-  static async open(parts: UploadWriterParts, held: HeldUpload): Promise<UploadWriter> {
-    const saved = await parts.kv.get(uploadKeys.chunks(held.row.uploadId));
-    const { store } = parts;
+  static async open(deps: UploadWriterDeps, held: HeldUpload): Promise<UploadWriter> {
+    const saved = await deps.kv.get(uploadKeys.chunks(held.row.uploadId));
+    const { store } = deps;
     const builder = saved === undefined ? new ManifestBuilder(store) : ManifestBuilder.restore(store, saved.value);
-    const writer = new UploadWriter(parts, held, builder);
+    const writer = new UploadWriter(deps, held, builder);
     try {
       await writer.#takeTail();
     } catch (error) {
@@ -109,7 +109,7 @@ export class UploadWriter {
     const { uploadSaveBytes, uploadSaveMilliseconds } = limits;
     return (
       this.offset - this.#held.row.offset >= uploadSaveBytes &&
-      this.#parts.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
+      this.#deps.clock.monotonic() - this.#savedAt >= uploadSaveMilliseconds
     );
   }
 
@@ -125,7 +125,7 @@ export class UploadWriter {
 
   /** Makes all bytes durable, and updates the row. Throws `conflict` if another process has changed the row meanwhile. */
   async save(): Promise<void> {
-    const { kv, clock, staging } = this.#parts;
+    const { kv, clock, staging } = this.#deps;
     await this.#writer.settle();
     const tail = await this.#saveTail();
     const { builder } = this.#writer;
@@ -158,7 +158,7 @@ export class UploadWriter {
   async #takeTail(): Promise<void> {
     const { tail } = this.#held.row;
     if (tail === undefined) return;
-    const { staging, store } = this.#parts;
+    const { staging, store } = this.#deps;
     let staged = await StagedTail.open(staging, tail);
     if (staged === undefined || !(await staged.isIntact())) {
       await staged?.close();
@@ -178,7 +178,7 @@ export class UploadWriter {
     if (this.#tail?.cut !== cut) {
       await this.#dropTail();
       const name = `${this.#held.row.uploadId}.${cut}`;
-      this.#tail = { cut, staged: await StagedTail.create(this.#parts.staging, name) };
+      this.#tail = { cut, staged: await StagedTail.create(this.#deps.staging, name) };
     }
     return this.#tail!.staged;
   }
@@ -200,8 +200,8 @@ export class UploadWriter {
     for (const bytes of this.#writer.openBytesFrom(staged.size)) await staged.append(bytes);
     const sha256 = Buffer.from(this.#writer.openSha256()).toString('hex');
     const row = { ...(await staged.sync()), sha256 };
-    if (!this.#parts.isShared()) return row;
-    const { digest } = await this.#parts.store.write(staged.pieces(), { part: true });
+    if (!this.#deps.isShared()) return row;
+    const { digest } = await this.#deps.store.write(staged.pieces(), { part: true });
     this.#tailBlob = digest.hash;
     return { ...row, blob: formatHash(digest.hash) };
   }

@@ -24,7 +24,7 @@ import type { createLogger } from '../../config/logger.js';
 import { Closers } from '../../open/closers.js';
 import { SavedMetadata } from '../../open/saved-metadata.js';
 
-export interface BucketBackupParts {
+export interface BucketBackupDeps {
   /** Closed with the backup. */
   readonly objects: ObjectStore;
   readonly isWritten: boolean;
@@ -33,8 +33,8 @@ export interface BucketBackupParts {
   readonly logger: ReturnType<typeof createLogger>;
 }
 
-export async function openBucketBackup(parts: BucketBackupParts): Promise<PlaceStore> {
-  const { objects, isWritten, clock, random, logger } = parts;
+export async function openBucketBackup(deps: BucketBackupDeps): Promise<PlaceStore> {
+  const { objects, isWritten, clock, random, logger } = deps;
   const directory = await makeScratchDirectory();
   const closers = new Closers();
   closers.add(() => fs.removeDirectory(directory));

@@ -22,20 +22,20 @@ import { NeededBlobs } from '../../../store/gc/reachability.js';
 import { dataKinds } from '../../data-kinds.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { readReachedRevision } from '../../open/metadata-progress.js';
-import type { BlobsToCheck, CheckParts } from './finding.js';
+import type { BlobsToCheck, CheckDeps } from './finding.js';
 import { withLevelView } from './level-view.js';
 
 const restore = 'restore a backup of the whole data directory';
 
 /** Returns for each blob that is damaged or missing one of the things that need it, by `hashKey`; undefined if that is not known. */
 export async function checkMetadata(
-  parts: CheckParts,
+  deps: CheckDeps,
   directory: string,
   blobs: BlobsToCheck,
 ): Promise<ReadonlyMap<string, NeedyBlob> | undefined> {
-  const { data, report } = parts;
+  const { data, report } = deps;
   const advice = `${restore}; without one, --cut-metadata drops the first damaged change of a .log and all later ones`;
-  return withLevelView(parts, directory, { advice }, async (copy) => {
+  return withLevelView(deps, directory, { advice }, async (copy) => {
     const db = await openLevelRowDb(copy);
     const kv = new LevelKv(await KvState.open(db), 'fsck');
     try {
@@ -48,11 +48,11 @@ export async function checkMetadata(
         });
         return undefined;
       }
-      await checkKnown(parts, kv);
-      await checkTails(parts, kv);
+      await checkKnown(deps, kv);
+      await checkTails(deps, kv);
       const { table, damaged, store } = blobs;
       const isWhole = (hash: BlobHash) => table.sizeOf(hash) >= 0 && !damaged.has(hashKey(hash));
-      return await findNeeds(parts, kv, { store, isWhole });
+      return await findNeeds(deps, kv, { store, isWhole });
     } finally {
       await kv.close();
     }
@@ -66,7 +66,7 @@ export interface NeedyBlob {
 
 /** Returns for each blob that is not whole, and needed, one of the things that need it, by `hashKey`. */
 export async function findNeeds(
-  { report }: Pick<CheckParts, 'report'>,
+  { report }: Pick<CheckDeps, 'report'>,
   kv: KvStore,
   { store, isWhole }: { readonly store: Pick<BlobStore, 'open'>; readonly isWhole: (hash: BlobHash) => boolean },
 ): Promise<ReadonlyMap<string, NeedyBlob>> {
@@ -97,7 +97,7 @@ export async function findNeeds(
   return found;
 }
 
-async function checkKnown({ data, report }: CheckParts, kv: LevelKv): Promise<void> {
+async function checkKnown({ data, report }: CheckDeps, kv: LevelKv): Promise<void> {
   const where = 'metadata-known';
   try {
     const known = await knownMetadataFile(data).read();
@@ -115,7 +115,7 @@ async function checkKnown({ data, report }: CheckParts, kv: LevelKv): Promise<vo
 }
 
 /** The ends of uploads that are under way. */
-async function checkTails({ data, report }: CheckParts, kv: LevelKv): Promise<void> {
+async function checkTails({ data, report }: CheckDeps, kv: LevelKv): Promise<void> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
     const page = await kv.range(prefixRange(uploadKeys.sessions()), { after });

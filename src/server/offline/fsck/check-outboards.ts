@@ -8,10 +8,10 @@ import { allParentsBytes, computeParents } from '../../../lib/blake3/slice/compu
 import { parentBytes, SubtreeHasher } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
 import { nodeFileSystem as fs } from '../../../lib/log/node-file-system.js';
-import type { BlobsToCheck, CheckParts } from './finding.js';
+import type { BlobsToCheck, CheckDeps } from './finding.js';
 
 /** Passes over files of blobs that are gone, which the next start removes, and of damaged ones. */
-export async function checkOutboards({ data, report }: CheckParts, blobs: BlobsToCheck): Promise<void> {
+export async function checkOutboards({ data, report }: CheckDeps, blobs: BlobsToCheck): Promise<void> {
   const names = (await fs.list(join(data, 'outboards'))).filter(isHashText);
   const hasher = names.length === 0 ? undefined : await SubtreeHasher.load();
   for (const hash of names.map(parseHash)) {

@@ -11,7 +11,7 @@ export interface Finding {
   readonly isDerived?: true | undefined;
 }
 
-export interface CheckParts {
+export interface CheckDeps {
   readonly data: string;
   /** Whether the last process that used the store has closed it. */
   readonly wasClosed: boolean;

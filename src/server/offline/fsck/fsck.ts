@@ -31,7 +31,7 @@ import { unfinishedRestoreFile } from '../../open/unfinished-restore.js';
 import { rebuildIndex } from '../rebuild.js';
 import { checkMetadata, type NeedyBlob } from './check-metadata.js';
 import { checkOutboards } from './check-outboards.js';
-import type { CheckParts, Finding } from './finding.js';
+import type { CheckDeps, Finding } from './finding.js';
 import { withLevelView } from './level-view.js';
 
 export interface FsckOptions {
@@ -74,24 +74,24 @@ export async function fsck({ data, repair, cutMetadata, onFinding, progress }: F
       if (finding.isDerived) derivedPaths.add(finding.where);
       onFinding(finding);
     };
-    const parts: CheckParts = { data, wasClosed: names.includes('table.clean'), report };
-    if (cutMetadata) await cutDamage(parts, names);
-    await checkStoreFile(parts);
+    const deps: CheckDeps = { data, wasClosed: names.includes('table.clean'), report };
+    if (cutMetadata) await cutDamage(deps, names);
+    await checkStoreFile(deps);
     if (names.includes(unfinishedRestoreFile)) {
       report({ where: unfinishedRestoreFile, what: 'a restore has not finished', advice: 'run `cairn restore` again' });
     }
-    await checkSavedTables(parts, names);
-    await checkScrubRecord(parts);
-    await checkPromises(parts, names);
-    checkReachedRevision(parts, names);
+    await checkSavedTables(deps, names);
+    await checkScrubRecord(deps);
+    await checkPromises(deps, names);
+    checkReachedRevision(deps, names);
     const onFlaw = (flaw: LogFlaw) => {
       if (flaw.isLoss) lost.push(flaw);
       report(flawFinding(data, flaw));
     };
-    const blobs = await checkIndexed(parts, lost, onFlaw, progress);
+    const blobs = await checkIndexed(deps, lost, onFlaw, progress);
     try {
-      await checkNeeds(parts, blobs, names);
-      await checkOutboards(parts, blobs);
+      await checkNeeds(deps, blobs, names);
+      await checkOutboards(deps, blobs);
       usage = blobs.usage;
       damaged = [...blobs.damaged.values()].map(({ hash }) => hash).filter((hash) => !blobs.table.get(hash)?.damaged);
     } finally {
@@ -128,7 +128,7 @@ async function setAside(data: string, blobs: readonly BlobHash[]): Promise<void>
   }
 }
 
-async function cutDamage({ data, report }: CheckParts, names: readonly string[]): Promise<void> {
+async function cutDamage({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   const directory = join(data, 'meta');
   // A node of a group gets its metadata from the others.
   const cut = names.includes('meta') ? await damagedChanges(directory) : undefined;
@@ -144,7 +144,7 @@ function isOfIndex(path: string): boolean {
   return path.startsWith('index');
 }
 
-async function checkStoreFile({ data, report }: CheckParts): Promise<void> {
+async function checkStoreFile({ data, report }: CheckDeps): Promise<void> {
   try {
     await readStoreId({ fs, directory: data });
   } catch (error) {
@@ -153,7 +153,7 @@ async function checkStoreFile({ data, report }: CheckParts): Promise<void> {
   }
 }
 
-async function checkSavedTables({ data, report }: CheckParts, names: readonly string[]): Promise<void> {
+async function checkSavedTables({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   for (const stop of ['clean', 'none'] as const) {
     const path = tablePath(data, stop);
     const where = relative(data, path);
@@ -163,18 +163,18 @@ async function checkSavedTables({ data, report }: CheckParts, names: readonly st
   }
 }
 
-async function checkPromises({ data, report }: CheckParts, names: readonly string[]): Promise<void> {
+async function checkPromises({ data, report }: CheckDeps, names: readonly string[]): Promise<void> {
   if (!names.includes('promises') || (await readPromises(data)) !== undefined) return;
   const what = 'it is not known any more which blobs of the cache were used last';
   report({ where: 'promises', what, ...derived });
 }
 
-function checkReachedRevision({ data, report }: CheckParts, names: readonly string[]): void {
+function checkReachedRevision({ data, report }: CheckDeps, names: readonly string[]): void {
   if (!names.includes('metadata-reached') || readReachedRevision(data) !== undefined) return;
   report({ where: 'metadata-reached', what: 'the last revision of the metadata is not known any more', ...derived });
 }
 
-async function checkScrubRecord({ data, report }: CheckParts): Promise<void> {
+async function checkScrubRecord({ data, report }: CheckDeps): Promise<void> {
   await scrubFile(fs, data)
     .read()
     .catch((error: unknown) => {
@@ -194,18 +194,18 @@ function flawFinding(data: string, { path, offset, length, isLoss }: LogFlaw): F
 
 /** Checks the blobs, and the index against them. */
 async function checkIndexed(
-  parts: CheckParts,
+  deps: CheckDeps,
   lost: readonly LogFlaw[],
   onFlaw: (flaw: LogFlaw) => void,
   { expect, advance }: ReadProgress,
 ): Promise<CheckedBlobs> {
-  const { data, wasClosed, report } = parts;
+  const { data, wasClosed, report } = deps;
   const check = (indexedTo: LogPosition | undefined) =>
     checkBlobs({ fs, directory: data, random: systemRandom, wasClosed, indexedTo, onFlaw, onRead: advance });
   const directory = join(data, 'index');
   if ((await fs.list(directory)).length === 0) return check(undefined);
   let blobs: CheckedBlobs | undefined;
-  await withLevelView(parts, directory, derived, async (copy) => {
+  await withLevelView(deps, directory, derived, async (copy) => {
     let index: IndexDb | undefined;
     try {
       index = await levelIndexHome(copy).open(async () => {});
@@ -245,8 +245,8 @@ function holds({ segment, offset, length }: LogFlaw, place: LogPosition): boolea
   return place.segment === segment && place.offset >= offset && place.offset < offset + length;
 }
 
-async function checkNeeds(parts: CheckParts, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
-  const needs = await checkGroupOrLocal(parts, blobs, names);
+async function checkNeeds(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]): Promise<void> {
+  const needs = await checkGroupOrLocal(deps, blobs, names);
   const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `needed by ${neededBy}`;
   const byNotes = new Map<string, NeedyBlob>();
   for await (const note of blobs.damaged.size > 0 ? blobs.notes() : []) {
@@ -257,7 +257,7 @@ async function checkNeeds(parts: CheckParts, blobs: CheckedBlobs, names: readonl
   for (const [key, { hash, what }] of blobs.damaged) {
     const need = needs?.get(key) ?? byNotes.get(key);
     const use = needs === undefined ? 'nobody knows what needs it' : need ? about(need) : 'nothing needs it';
-    parts.report({
+    deps.report({
       where: formatHash(hash),
       what: `the blob is damaged (${what}); ${use}`,
       advice: 'store the same bytes again once the server runs',
@@ -266,14 +266,14 @@ async function checkNeeds(parts: CheckParts, blobs: CheckedBlobs, names: readonl
   for (const [key, need] of needs ?? []) {
     if (blobs.damaged.has(key)) continue;
     const advice = 'store the same bytes again once the server runs';
-    parts.report({ where: formatHash(need.hash), what: `the blob is missing; ${about(need)}`, advice });
+    deps.report({ where: formatHash(need.hash), what: `the blob is missing; ${about(need)}`, advice });
   }
 }
 
 /** The metadata of this machine alone, or of a node of a group. Undefined also where it is kept elsewhere. */
-async function checkGroupOrLocal(parts: CheckParts, blobs: CheckedBlobs, names: readonly string[]) {
-  const { data, wasClosed, report } = parts;
-  const checkLocal = () => (names.includes('meta') ? checkMetadata(parts, join(data, 'meta'), blobs) : undefined);
+async function checkGroupOrLocal(deps: CheckDeps, blobs: CheckedBlobs, names: readonly string[]) {
+  const { data, wasClosed, report } = deps;
+  const checkLocal = () => (names.includes('meta') ? checkMetadata(deps, join(data, 'meta'), blobs) : undefined);
   if (!names.includes('raft')) return checkLocal();
   const directory = join(data, 'raft/log');
   const onFlaw = ({ path }: Pick<LogFlaw, 'path'>) => {
@@ -288,5 +288,5 @@ async function checkGroupOrLocal(parts: CheckParts, blobs: CheckedBlobs, names: 
   const newest = databases.map(Number).sort((a, b) => b - a)[0];
   // A node that has yet to meet its group has not taken over anything.
   if (newest === undefined) return checkLocal();
-  return checkMetadata(parts, join(data, 'raft/state', String(newest)), blobs);
+  return checkMetadata(deps, join(data, 'raft/state', String(newest)), blobs);
 }

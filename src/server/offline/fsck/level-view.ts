@@ -5,11 +5,11 @@ import { mkdir, rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { checkLevelFiles, copyLevelFiles } from '../../../lib/leveldb/level-files.js';
-import type { CheckParts, Finding } from './finding.js';
+import type { CheckDeps, Finding } from './finding.js';
 
 /** Undefined, after a report, if the files are damaged: what LevelDB would make of them is left to chance. */
 export async function withLevelView<T>(
-  { data, wasClosed, report }: CheckParts,
+  { data, wasClosed, report }: CheckDeps,
   directory: string,
   whenDamaged: Pick<Finding, 'advice' | 'isDerived'>,
   read: (copy: string) => Promise<T>,

@@ -12,7 +12,7 @@ import { CacheSlots } from './cache-slots.js';
 
 const { cachePageBytes: pageBytes } = limits;
 
-export interface ObjectCacheParts {
+export interface ObjectCacheDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly fs: Pick<FileSystem, 'create' | 'remove'>;
   /** The file, which no other process may use. */
@@ -34,7 +34,7 @@ export interface CacheReads {
 }
 
 export class ObjectCache {
-  readonly #parts: ObjectCacheParts;
+  readonly #deps: ObjectCacheDeps;
   readonly #file: OpenFile;
   readonly #slots: CacheSlots;
   /** By object and page: what is on its way, or not written to the file yet. */
@@ -44,15 +44,15 @@ export class ObjectCache {
   #writingBytes = 0;
   #isClosed = false;
 
-  private constructor(parts: ObjectCacheParts, file: OpenFile) {
-    this.#parts = parts;
+  private constructor(deps: ObjectCacheDeps, file: OpenFile) {
+    this.#deps = deps;
     this.#file = file;
-    this.#slots = new CacheSlots(Math.floor(parts.bytesMax / pageBytes));
+    this.#slots = new CacheSlots(Math.floor(deps.bytesMax / pageBytes));
   }
 
-  static async open(parts: ObjectCacheParts): Promise<ObjectCache> {
-    await parts.fs.remove(parts.path);
-    return new ObjectCache(parts, await parts.fs.create(parts.path));
+  static async open(deps: ObjectCacheDeps): Promise<ObjectCache> {
+    await deps.fs.remove(deps.path);
+    return new ObjectCache(deps, await deps.fs.create(deps.path));
   }
 
   /** Since the start. */
@@ -150,7 +150,7 @@ export class ObjectCache {
 
   #fetch(name: string, objectBytes: number, firstPage: number, endPage: number): void {
     const range = { start: firstPage * pageBytes, end: Math.min(endPage * pageBytes, objectBytes) };
-    const bytes = this.#parts.objects.get(name, range).then((found) => {
+    const bytes = this.#deps.objects.get(name, range).then((found) => {
       if (found === undefined) throw new CairnError('not_found', `the object ${name} is missing`);
       if (found.length === range.end - range.start) return found;
       throw new CairnError('corrupt', `the object ${name} has fewer than ${objectBytes} bytes`);
@@ -208,6 +208,6 @@ export class ObjectCache {
     this.#isClosed = true;
     await Promise.all(this.#writes);
     await this.#file.close();
-    await this.#parts.fs.remove(this.#parts.path);
+    await this.#deps.fs.remove(this.#deps.path);
   }
 }

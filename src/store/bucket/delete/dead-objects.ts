@@ -11,7 +11,7 @@ import { sessionOf } from '../format/log-names.js';
 import type { SharedOrder } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 
-export interface GarbageParts {
+export interface GarbageDeps {
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'delete'>;
   readonly order: Pick<SharedOrder, 'looksAfter'>;
@@ -34,11 +34,11 @@ export function decodeReplaced({ value }: Pick<KeyValue, 'value'>): string[] {
 }
 
 export class Garbage {
-  readonly #parts: GarbageParts;
+  readonly #deps: GarbageDeps;
   #discarded: Discarded[] = [];
 
-  constructor(parts: GarbageParts) {
-    this.#parts = parts;
+  constructor(deps: GarbageDeps) {
+    this.#deps = deps;
   }
 
   add(names: readonly string[], revision: number): void {
@@ -49,13 +49,13 @@ export class Garbage {
 
   /** Whether all is deleted that was discarded here, or replaced on any node, up to this revision. */
   async isCleanUpTo(revision: number): Promise<boolean> {
-    const { items, more } = await this.#parts.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
+    const { items, more } = await this.#deps.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
     return !more && [...items, ...this.#discarded].every((each) => each.revision > revision);
   }
 
   /** Deletes what nobody reads any more. `ofAll`: also what other nodes look after. */
   async clean({ ofAll = false } = {}): Promise<void> {
-    const { kv, objects, order, fence } = this.#parts;
+    const { kv, objects, order, fence } = this.#deps;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
     const replaced = page.items.filter(
       ({ key }) => ofAll || order.looksAfter(sessionOf(nameBehind(replacedPrefix, key))),

@@ -18,7 +18,7 @@ interface Deletion {
   reject(error: unknown): void;
 }
 
-export interface DeletionsParts {
+export interface DeletionsDeps {
   readonly order: SharedOrder;
   readonly rows: ObjectRows;
   readonly removals: Removals;
@@ -34,12 +34,12 @@ export interface CondemnedBlobs {
 }
 
 export class Deletions {
-  readonly #parts: DeletionsParts;
+  readonly #deps: DeletionsDeps;
   #waiting: Deletion[] = [];
   #isRunning = false;
 
-  constructor(parts: DeletionsParts) {
-    this.#parts = parts;
+  constructor(deps: DeletionsDeps) {
+    this.#deps = deps;
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions): Promise<boolean[]> {
@@ -79,7 +79,7 @@ export class Deletions {
 
   /** Returns what was there, by `hashKey`. */
   async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
-    const { order, removals } = this.#parts;
+    const { order, removals } = this.#deps;
     const { partsOnly = false, isHeld } = batch[0]!.options;
     await order.catchUp();
     const wanted = new Map(batch.flatMap(({ hashes }) => hashes.map((hash) => [hashKey(hash), hash])));
@@ -96,7 +96,7 @@ export class Deletions {
 
   /** Returns what was deleted. */
   async #end(removal: OpenRemoval, going: readonly BlobHash[]): Promise<BlobHash[]> {
-    const { order, garbage, ownObjectOf } = this.#parts;
+    const { order, garbage, ownObjectOf } = this.#deps;
     /** By `hashKey`. If one is not found, it is when its session is over. */
     const own = new Map<string, string>();
     for (const hash of going) {
@@ -110,13 +110,13 @@ export class Deletions {
   }
 
   #isThere(hash: BlobHash, partsOnly: boolean): boolean {
-    const row = unlessNote(this.#parts.rows.catalog.find(hash));
+    const row = unlessNote(this.#deps.rows.catalog.find(hash));
     return row !== undefined && (!partsOnly || row.part === true);
   }
 
   /** Has blobs count as missing for everybody who would rely on them, on all nodes, until `end`. Leaves out what the cause is not about. */
   async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs> {
-    const { order, rows } = this.#parts;
+    const { order, rows } = this.#deps;
     await order.catchUp();
     const isOrdered = cause === 'ordered';
     const mayGo = (hash: BlobHash) => {
@@ -127,7 +127,7 @@ export class Deletions {
     const present = blobs.filter(mayGo);
     if (present.length === 0) return { blobs: [], end: async () => ({ deleted: [], spared: [] }) };
     const wereThere = new Set(present.map(hashKey));
-    const removal = await this.#parts.removals.begin(termsOf(cause), present);
+    const removal = await this.#deps.removals.begin(termsOf(cause), present);
     return {
       // Who has ordered it is told of each blob that somebody is storing.
       blobs: present.filter((hash) => isOrdered || removal.has(hash)),

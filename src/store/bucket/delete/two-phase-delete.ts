@@ -22,7 +22,7 @@ import type { CommitWriter } from '../log/commit-writer.js';
 import type { Concerned, Removal } from '../log/pending-deletes.js';
 import type { OwnChanges } from '../log/session-changes.js';
 
-export interface RemovalsParts {
+export interface RemovalsDeps {
   readonly order: SharedOrder;
   readonly changes: OwnChanges;
   readonly writer: CommitWriter;
@@ -46,16 +46,16 @@ export interface OpenRemoval {
 const revisionIs = (key: Uint8Array, value: number): Compare => ({ key, target: 'revision', is: '=', value });
 
 export class Removals {
-  readonly #parts: RemovalsParts;
+  readonly #deps: RemovalsDeps;
   #count = 0;
 
-  constructor(parts: RemovalsParts) {
-    this.#parts = parts;
+  constructor(deps: RemovalsDeps) {
+    this.#deps = deps;
   }
 
   /** Answers another node's removal, whose blobs are held back already. Never rejects. */
   async consent({ id, terms, blobs }: Removal): Promise<void> {
-    const { order, changes, session } = this.#parts;
+    const { order, changes, session } = this.#deps;
     while (order.leaving.get(id) !== undefined) {
       try {
         const kept = await this.#countedOn(terms, [...blobs.values()]);
@@ -73,14 +73,14 @@ export class Removals {
 
   async #countedOn({ kind, unusedSeconds }: RemovalTerms, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
     if (kind === 'all') return [];
-    const stored = hashes.filter(this.#parts.isStoring);
-    if (kind === 'unused') return [...stored, ...this.#parts.findUsed(hashes, unusedSeconds)];
-    return kind === 'ordered' ? stored : [...stored, ...(await this.#parts.findHeld(hashes))];
+    const stored = hashes.filter(this.#deps.isStoring);
+    if (kind === 'unused') return [...stored, ...this.#deps.findUsed(hashes, unusedSeconds)];
+    return kind === 'ordered' ? stored : [...stored, ...(await this.#deps.findHeld(hashes))];
   }
 
   /** For somebody who wants these blobs to stay, or to read them: resolves when no removal holds them back any more. */
   async awaitRelease(hashes: readonly BlobHash[], from: Concerned): Promise<void> {
-    const { order } = this.#parts;
+    const { order } = this.#deps;
     for (const removal of order.leaving.holding(hashes, from)) {
       if (removal.terms.kind !== 'all') await this.#takeOut(removal, hashes);
     }
@@ -89,7 +89,7 @@ export class Removals {
   }
 
   async #takeOut(removal: Removal, hashes: readonly BlobHash[]): Promise<void> {
-    const { changes, session } = this.#parts;
+    const { changes, session } = this.#deps;
     const { id, terms, blobs, revision } = removal;
     // This node's own removals have an entry for this node alone, and one for all; the first decides.
     const isOwn = id.includes(`${session}/`);
@@ -110,7 +110,7 @@ export class Removals {
 
   /** Fails with `unavailable` when a node does not agree in time. */
   async begin(terms: RemovalTerms, hashes: readonly BlobHash[]): Promise<OpenRemoval> {
-    const { order, session } = this.#parts;
+    const { order, session } = this.#deps;
     const id = `${session}/${++this.#count}`;
     const own = order.leaving.begin({ id: `own/${id}`, terms }, hashes);
     const roster = order.ready.every((name) => name === session) ? order.rosterRevision : undefined;
@@ -130,7 +130,7 @@ export class Removals {
 
   /** If it fails, `#withdraw` must follow. */
   async #announce(id: string, own: Removal): Promise<void> {
-    const { order, changes } = this.#parts;
+    const { order, changes } = this.#deps;
     const value = encodeRemoval(own.terms, [...own.blobs.values()]);
     await changes.make({ success: [{ kind: 'put', key: removalKey(id), value }] });
     const isAgreed = () => order.leaving.get(id)?.awaited.size === 0;
@@ -139,7 +139,7 @@ export class Removals {
 
   /** Lets go of the blobs, on all nodes. What this session has tried before has happened by then, or never will. Never rejects. */
   async #withdraw(id: string): Promise<void> {
-    const { order, changes } = this.#parts;
+    const { order, changes } = this.#deps;
     while (!order.isOver) {
       const isDone = await changes.make({ success: endOfRemoval(id) }).then(
         () => true,
@@ -158,7 +158,7 @@ export class Removals {
       // Another node answers questions by now.
       own.isDecided = false;
     }
-    const { order } = this.#parts;
+    const { order } = this.#deps;
     try {
       if (roster !== undefined) await this.#announce(id, own);
       for (;;) {
@@ -185,7 +185,7 @@ export class Removals {
     going: readonly BlobHash[],
     change: { readonly compares: readonly Compare[]; readonly success: readonly Operation[] },
   ): Promise<BlobHash[] | undefined> {
-    const { writer, changes } = this.#parts;
+    const { writer, changes } = this.#deps;
     // From this step on it is too late to take one out.
     own.isDecided = true;
     announced.isDecided = true;

@@ -16,7 +16,7 @@ const content = [textKey('\n')];
 
 const numberOf = (name: string) => Number.parseInt(name.slice(folder.length), 10);
 
-export interface GenerationsParts {
+export interface GenerationsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'get' | 'list' | 'put' | 'delete'>;
   readonly random: Random;
@@ -36,14 +36,14 @@ export interface Comparison {
 }
 
 export class Generations {
-  readonly #parts: GenerationsParts;
+  readonly #deps: GenerationsDeps;
 
-  constructor(parts: GenerationsParts) {
-    this.#parts = parts;
+  constructor(deps: GenerationsDeps) {
+    this.#deps = deps;
   }
 
   async compare(): Promise<Comparison> {
-    const { kv, objects } = this.#parts;
+    const { kv, objects } = this.#deps;
     const listed: string[] = [];
     for await (const { name } of objects.list(folder)) listed.push(name);
     // Read after the listing, so that it has every generation that another server of this deployment has stored.
@@ -58,7 +58,7 @@ export class Generations {
 
   /** Whether the bucket has this generation, and no probe for it. Costs less than a listing. */
   async isQuiet(name: string): Promise<boolean> {
-    const { objects, signal } = this.#parts;
+    const { objects, signal } = this.#deps;
     const read = (object: string) => objects.get(object, undefined, { signal });
     return (await read(name)) !== undefined && (await read(name + probeSuffix)) === undefined;
   }
@@ -73,7 +73,7 @@ export class Generations {
    * Undefined if another server has recorded one since the comparison.
    */
   async record({ recorded, listed, foreign, isUnchanged }: Comparison): Promise<string | undefined> {
-    const { kv, objects, random } = this.#parts;
+    const { kv, objects, random } = this.#deps;
     const obsolete = listed.filter((name) => recorded.length > 0 && numberOf(name) < numberOf(recorded.at(-1)!));
     if (obsolete.length > 0) await objects.delete(obsolete);
     const number = 1 + Math.max(0, ...[...recorded, ...foreign].map(numberOf));
@@ -90,7 +90,7 @@ export class Generations {
   }
 
   store(name: string): Promise<void> {
-    const { objects, signal } = this.#parts;
+    const { objects, signal } = this.#deps;
     return objects.put(name, content, { signal });
   }
 }

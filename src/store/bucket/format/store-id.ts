@@ -12,7 +12,7 @@ import { logFolder, sessionOf } from './log-names.js';
 
 const storeObject = 'CAIRN';
 
-export interface StoreIdParts {
+export interface StoreIdDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'get' | 'put' | 'list'>;
   readonly report: StoreReport;
@@ -22,8 +22,8 @@ export interface StoreIdParts {
 }
 
 /** Makes the bucket a store if neither it nor the metadata knows of one. `failed_precondition` if they do not belong together. */
-export async function ensureStoreId(parts: StoreIdParts): Promise<string> {
-  const { kv, objects, random, report, takesBucket = false } = parts;
+export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
+  const { kv, objects, random, report, takesBucket = false } = deps;
   const found = await readBucketId(objects);
   const known = await kv.get(storeIdKey);
   if (known === undefined) {
@@ -38,7 +38,7 @@ export async function ensureStoreId(parts: StoreIdParts): Promise<string> {
       compares: [absent(storeIdKey)],
       success: [{ kind: 'put', key: storeIdKey, value: textKey(found ?? uniqueName(random)) }],
     });
-    return ensureStoreId(parts);
+    return ensureStoreId(deps);
   }
   const id = new TextDecoder().decode(known.value);
   if (found === id) return id;

@@ -40,7 +40,7 @@ export interface ObjectWitness {
   onApplied(): void;
 }
 
-export interface SharedOrderParts {
+export interface SharedOrderDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'watch'>;
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ const range = prefixRange(textKey(orderPrefix));
 
 export class SharedOrder {
   readonly leaving = new LeavingBlobs();
-  readonly #parts: SharedOrderParts;
+  readonly #deps: SharedOrderDeps;
   readonly #sessions = new Map<string, Session>();
   readonly #witnesses = new Map<string, ObjectWitness>();
   /** Objects that are named, and could not be read. This node does not know what they say. */
@@ -81,8 +81,8 @@ export class SharedOrder {
   #asking: Promise<unknown> = Promise.resolve();
   #nextQuestion: Promise<void> | undefined;
 
-  constructor(parts: SharedOrderParts) {
-    this.#parts = parts;
+  constructor(deps: SharedOrderDeps) {
+    this.#deps = deps;
   }
 
   /** Every change up to this revision has been applied. */
@@ -116,12 +116,12 @@ export class SharedOrder {
 
   /** Of all nodes, this one does what one of them has to do. */
   get isFirst(): boolean {
-    return this.servers.sort()[0] === this.#parts.session;
+    return this.servers.sort()[0] === this.#deps.session;
   }
 
   /** Each node looks after its own objects, and one of them also after those of sessions that are over. */
   looksAfter(session: string): boolean {
-    return session === this.#parts.session || (!this.isLive(session) && this.isFirst);
+    return session === this.#deps.session || (!this.isLive(session) && this.isFirst);
   }
 
   /** How many sessions have ended since this one began. */
@@ -136,7 +136,7 @@ export class SharedOrder {
 
   /** This session does not go on. */
   get isOver(): boolean {
-    return this.#stopping.signal.aborted || !this.isLive(this.#parts.session);
+    return this.#stopping.signal.aborted || !this.isLive(this.#deps.session);
   }
 
   /** Changes whenever another session becomes ready. */
@@ -147,7 +147,7 @@ export class SharedOrder {
   /** Reads all there is. Whoever starts must be known to the others by then, so that they delete no object that is read here. */
   async load(): Promise<void> {
     const { items, revision } = await this.#readAll();
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     const objects: { readonly row: ObjectRow; readonly position: number }[] = [];
     const named = new Set<string>();
     for (const item of items) {
@@ -227,7 +227,7 @@ export class SharedOrder {
   async #ask(): Promise<void> {
     await this.#asking;
     this.#nextQuestion = undefined;
-    const question = this.#parts.kv.get(headKey);
+    const question = this.#deps.kv.get(headKey);
     this.#asking = question.catch(() => {});
     const revision = (await question)?.revision ?? 0;
     await this.until(() => this.#applied >= revision);
@@ -237,7 +237,7 @@ export class SharedOrder {
   async until(isTrue: () => boolean, milliseconds: number = limits.bucketPatienceMilliseconds): Promise<void> {
     const isOver = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
-    const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#parts.clock, milliseconds);
+    const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#deps.clock, milliseconds);
     if (isOver()) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
     if (!isInTime) throw new CairnError('unavailable', 'the other nodes, or what they share, take too long');
   }
@@ -253,7 +253,7 @@ export class SharedOrder {
   }
 
   async #readAll(): Promise<{ readonly items: readonly KeyValue[]; readonly revision: number }> {
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     let page = await kv.range(range);
     const { revision } = page;
     const items = [...page.items];
@@ -266,7 +266,7 @@ export class SharedOrder {
 
   /** Never rejects. */
   async #follow(): Promise<void> {
-    const { kv, clock, random, onTrouble, onOver } = this.#parts;
+    const { kv, clock, random, onTrouble, onOver } = this.#deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
       // What is under way when the watch ends still belongs to this attempt.
@@ -320,7 +320,7 @@ export class SharedOrder {
    * this session is over.
    */
   async #contentsOf(row: ObjectRow): Promise<Contents> {
-    const { clock, random, onTrouble } = this.#parts;
+    const { clock, random, onTrouble } = this.#deps;
     const { signal } = this.#stopping;
     const { name, contents } = row;
     const known = this.#witnesses.get(name)?.contents ?? contents;
@@ -347,7 +347,7 @@ export class SharedOrder {
   /** Undefined when there is no such object. */
   async #read({ name, contentsBytes }: ObjectRow): Promise<Contents | undefined> {
     const { signal } = this.#stopping;
-    const bytes = await this.#parts.objects.get(name, { start: 0, end: contentsBytes }, { signal });
+    const bytes = await this.#deps.objects.get(name, { start: 0, end: contentsBytes }, { signal });
     return bytes && new Contents(name, bytes);
   }
 
@@ -363,7 +363,7 @@ export class SharedOrder {
       });
       if (found === undefined) continue;
       const over = new CairnError('unavailable', `the object ${row.name} was lost, and can be read again`);
-      this.#parts.onOver(over);
+      this.#deps.onOver(over);
       throw over;
     }
     return this.#lost.size === 0;
@@ -380,7 +380,7 @@ export class SharedOrder {
    * and this session is over: the next one reads anew where all blobs are.
    */
   async isUpToDate(number: number, pointsThere: () => boolean): Promise<boolean> {
-    const { kv, rows, onOver } = this.#parts;
+    const { kv, rows, onOver } = this.#deps;
     const object = rows.object(number);
     if (object !== undefined && (await kv.get(objectKey(object.name))) !== undefined) return true;
     // It may have been packed just now.
@@ -392,13 +392,13 @@ export class SharedOrder {
   }
 
   async #refuseWhenOver(): Promise<void> {
-    const { kv, session } = this.#parts;
+    const { kv, session } = this.#deps;
     if ((await kv.get(sessionKey(session))) !== undefined) return;
     throw new CairnError('failed_precondition', 'the other nodes take this one for dead');
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
-    const { rows, session, onOver } = this.#parts;
+    const { rows, session, onOver } = this.#deps;
     // An object that takes the place of others needs to know them, so it comes before they are removed.
     for (const event of events) {
       if (event.kind === 'delete') continue;
@@ -421,7 +421,7 @@ export class SharedOrder {
       else if (key?.kind === 'difference') this.#difference = noDifference;
       else if (key?.kind === 'session') {
         this.#endedCount++;
-        if (this.#sessions.get(key.session)?.isGuest === false) this.#parts.onEnded(key.session);
+        if (this.#sessions.get(key.session)?.isGuest === false) this.#deps.onEnded(key.session);
         this.#sessions.delete(key.session);
         this.leaving.sessionEnded(key.session);
         if (key.session === session) onOver(new CairnError('unavailable', 'the other nodes take this one for dead'));
@@ -433,7 +433,7 @@ export class SharedOrder {
 
   #add(row: ObjectRow, revision: number, contents: Contents | undefined): void {
     assert(contents !== undefined, 'the contents of every new object were fetched');
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     const witness = this.#witnesses.get(row.name);
     if (row.packedAt === undefined) rows.commit(row, revision, contents, (wasThere) => witness?.onEntry(wasThere));
     else rows.pack(row, contents);
@@ -442,7 +442,7 @@ export class SharedOrder {
   }
 
   #noteRemoval(id: string, { value, revision }: KeyValue): void {
-    const { session, onRemoval } = this.#parts;
+    const { session, onRemoval } = this.#deps;
     const { terms, hashes } = decodeRemoval(value);
     const known = this.leaving.get(id);
     if (known !== undefined) {

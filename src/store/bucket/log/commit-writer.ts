@@ -14,7 +14,7 @@ import type { SharedOrder } from './commit-log.js';
 import type { InlineObjects } from './inline-objects.js';
 import type { Change, OwnChanges } from './session-changes.js';
 
-export interface CommitWriterParts {
+export interface CommitWriterDeps {
   readonly objects: Pick<ObjectStore, 'delete'>;
   readonly inline: Pick<InlineObjects, 'put' | 'add'>;
   readonly cache: Pick<ObjectCache, 'keep'>;
@@ -31,7 +31,7 @@ interface Waiting {
 }
 
 export class CommitWriter {
-  readonly #parts: CommitWriterParts;
+  readonly #deps: CommitWriterDeps;
   #queue: Waiting[] = [];
   #queueBytes = 0;
   #underWay = 0;
@@ -41,8 +41,8 @@ export class CommitWriter {
   #hasAlarm = false;
   #waitingForRoom: (() => void)[] = [];
 
-  constructor(parts: CommitWriterParts) {
-    this.#parts = parts;
+  constructor(deps: CommitWriterDeps) {
+    this.#deps = deps;
   }
 
   /** How many objects were begun. */
@@ -75,7 +75,7 @@ export class CommitWriter {
    */
   #plan(): void {
     if (this.#isPlanned || this.#queue.length === 0 || this.#underWay >= limits.bucketCommitsAtOnceCountMax) return;
-    const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.#parts.clock.monotonic();
+    const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.#deps.clock.monotonic();
     if (this.#isFull || this.#underWay === 0 || wait <= 0) {
       this.#isPlanned = true;
       // What comes in this turn may come along.
@@ -86,7 +86,7 @@ export class CommitWriter {
       });
     } else if (!this.#hasAlarm) {
       this.#hasAlarm = true;
-      this.#parts.clock.after(wait, () => {
+      this.#deps.clock.after(wait, () => {
         this.#hasAlarm = false;
         this.#plan();
       });
@@ -97,7 +97,7 @@ export class CommitWriter {
   async #commitSome(): Promise<void> {
     const batch = this.#take();
     this.#underWay++;
-    this.#lastBegun = this.#parts.clock.monotonic();
+    this.#lastBegun = this.#deps.clock.monotonic();
     try {
       const wereThere = (await this.commit(batch.map(({ item }) => item)))!;
       for (const [i, { resolve }] of batch.entries()) resolve(wereThere[i]!);
@@ -134,7 +134,7 @@ export class CommitWriter {
     items: readonly LogItem[],
     { compares, success = [] }: Partial<Change> = {},
   ): Promise<readonly boolean[] | undefined> {
-    const { objects, inline, cache, order, changes, session } = this.#parts;
+    const { objects, inline, cache, order, changes, session } = this.#deps;
     const name = logName(session, `${++this.#lastObject}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision: order.applied, replaces: [] }, items);
     const isStored = await inline.put(name, { bytes, contents });

@@ -11,11 +11,11 @@ import { limits } from '../../../base/limits.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import { differenceKey, encodeDifference, timedOutKey } from '../format/commit-log-rows.js';
-import { type Comparison, findUnstored, Generations, type GenerationsParts, isProbed } from '../format/generations.js';
+import { type Comparison, findUnstored, Generations, type GenerationsDeps, isProbed } from '../format/generations.js';
 import type { SharedOrder } from './commit-log.js';
 import type { Heartbeat } from './heartbeat.js';
 
-export interface GenerationFenceParts extends GenerationsParts {
+export interface GenerationFenceDeps extends GenerationsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly order: Pick<SharedOrder, 'sessions' | 'isLive' | 'difference'>;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
@@ -35,7 +35,7 @@ const supersededMessage =
   'if the metadata was restored and no other deployment uses the bucket, run `cairn rebuild` with the flags of a server';
 
 export class GenerationFence {
-  readonly #parts: GenerationFenceParts;
+  readonly #deps: GenerationFenceDeps;
   readonly #generations: Generations;
   #isVerified: boolean;
   #isSuperseded = false;
@@ -44,10 +44,10 @@ export class GenerationFence {
   /** `commitsCount` when this session last began a generation on its own account; -1 before its first. */
   #commitsCount = -1;
 
-  constructor(parts: GenerationFenceParts) {
-    this.#parts = parts;
-    this.#generations = new Generations(parts);
-    this.#isVerified = parts.isOff;
+  constructor(deps: GenerationFenceDeps) {
+    this.#deps = deps;
+    this.#generations = new Generations(deps);
+    this.#isVerified = deps.isOff;
   }
 
   get isSuperseded(): boolean {
@@ -60,19 +60,19 @@ export class GenerationFence {
 
   /** As far as this session knows, the metadata names all that the bucket has. */
   get isTrusted(): boolean {
-    return this.isCurrent && this.#parts.order.difference.forgotten === 0;
+    return this.isCurrent && this.#deps.order.difference.forgotten === 0;
   }
 
   /** To be called before the session serves anything. */
   async open(): Promise<void> {
-    if (this.#parts.isOff) return;
+    if (this.#deps.isOff) return;
     await this.#compare();
     this.#isVerified = !this.#isSuperseded && this.#others().length === 0 && !(await this.#hasTimedOut());
   }
 
   /** Verifies the session, and responds to probes until the signal is raised. Never rejects. */
   async run(): Promise<void> {
-    const { clock, signal, report, isOff } = this.#parts;
+    const { clock, signal, report, isOff } = this.#deps;
     while (!isOff && !signal.aborted) {
       await this.#step().catch((err: unknown) => {
         if (!signal.aborted) report('warn', 'the generation of the bucket could not be checked', { err });
@@ -86,7 +86,7 @@ export class GenerationFence {
     if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
     if (!this.isCurrent) return;
     // Without a later generation, a last commit that restored metadata has forgotten would look like one that was never acknowledged.
-    const commitsCount = this.#parts.commitsCount();
+    const commitsCount = this.#deps.commitsCount();
     const hasWritten = commitsCount !== this.#commitsCount;
     if (!hasWritten && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
     const found = await this.#compare();
@@ -105,13 +105,13 @@ export class GenerationFence {
     await this.#compare();
     if (this.#isSuperseded) return;
     // A snapshot that is newer than the last generation shows only in the names of the objects that were written after it.
-    if (wasSilent) await this.#parts.compareObjects();
+    if (wasSilent) await this.#deps.compareObjects();
     this.#isVerified = true;
   }
 
   /** Probes, and waits until servers on other metadata would have responded. Returns false if there can be none. */
   async #awaitResponses(before: Comparison, isAnswered: () => boolean, canceled?: AbortSignal): Promise<boolean> {
-    const { order, heartbeat, clock, signal } = this.#parts;
+    const { order, heartbeat, clock, signal } = this.#deps;
     const others = this.#others();
     const isInDoubt = async () => before.foreign.length > 0 || (await this.#hasTimedOut());
     if (others.length === 0 && !(await isInDoubt())) return false;
@@ -135,16 +135,16 @@ export class GenerationFence {
   }
 
   #others(): string[] {
-    const { order, session } = this.#parts;
+    const { order, session } = this.#deps;
     return order.sessions.filter((other) => other !== session);
   }
 
   async #hasTimedOut(): Promise<boolean> {
-    return (await this.#parts.kv.get(timedOutKey)) !== undefined;
+    return (await this.#deps.kv.get(timedOutKey)) !== undefined;
   }
 
   async #compare(): Promise<Comparison> {
-    const { kv, order, report } = this.#parts;
+    const { kv, order, report } = this.#deps;
     const found = await this.#generations.compare();
     const { recorded, foreign, isUnchanged } = found;
     if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
@@ -165,7 +165,7 @@ export class GenerationFence {
 
   /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
   async untilCurrent(): Promise<void> {
-    const { clock, signal } = this.#parts;
+    const { clock, signal } = this.#deps;
     const end = clock.monotonic() + limits.bucketLeavingPatienceMilliseconds;
     while (!this.isCurrent) {
       this.refuseSuperseded();
@@ -178,7 +178,7 @@ export class GenerationFence {
 
   /** Whether objects may be deleted that the caller has chosen before the call. Older copies of the metadata are superseded then. */
   async confirmDeletion(): Promise<boolean> {
-    if (!this.isTrusted || this.#parts.isOff) return this.isTrusted;
+    if (!this.isTrusted || this.#deps.isOff) return this.isTrusted;
     const found = await this.#compare();
     if (this.#isSuperseded) return false;
     const name = findUnstored(found) ?? (await this.#generations.record(found));
@@ -192,7 +192,7 @@ export class GenerationFence {
 
   /** For a rebuild. Fails with `failed_precondition` if servers with other metadata are using the bucket. */
   async refuseOtherDeployment(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#parts.isOff) return;
+    if (this.#deps.isOff) return;
     const before = await this.#compare();
     await this.#awaitResponses(before, () => false, signal);
     if ((await this.#compare()).foreign.every((name) => before.foreign.includes(name))) return;
@@ -205,7 +205,7 @@ export class GenerationFence {
 
   /** At the end of a rebuild: makes this metadata the current one, and supersedes all others. */
   async takeOver(): Promise<void> {
-    if (this.#parts.isOff) return;
+    if (this.#deps.isOff) return;
     const mustNotice = this.#isSuperseded && this.#others().length > 0;
     let name: string | undefined;
     while (name === undefined) name = await this.#generations.record(await this.#generations.compare());
@@ -213,6 +213,6 @@ export class GenerationFence {
     await this.#compare();
     this.#isVerified = true;
     // The running servers accept writes again by the time the rebuild ends.
-    if (mustNotice) await sleep(this.#parts.clock, 2 * limits.bucketBeatMilliseconds, this.#parts.signal);
+    if (mustNotice) await sleep(this.#deps.clock, 2 * limits.bucketBeatMilliseconds, this.#deps.signal);
   }
 }

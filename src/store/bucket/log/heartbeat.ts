@@ -21,7 +21,7 @@ import {
   timedOutKey,
 } from '../format/commit-log-rows.js';
 
-export interface HeartbeatParts {
+export interface HeartbeatDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
   readonly clock: Clock;
   readonly session: string;
@@ -54,7 +54,7 @@ export function endOfSession(session: string): Operation[] {
 }
 
 export class Heartbeat {
-  readonly #parts: HeartbeatParts;
+  readonly #deps: HeartbeatDeps;
   readonly #stopping = new AbortController();
   readonly #heard = new Map<string, Heard>();
   #validUntil: number;
@@ -67,14 +67,14 @@ export class Heartbeat {
   #over: CairnError | undefined;
 
   /** `begunAt`: when the session was begun, at the latest, by the monotonic clock. */
-  constructor(parts: HeartbeatParts, begunAt: number) {
-    this.#parts = parts;
+  constructor(deps: HeartbeatDeps, begunAt: number) {
+    this.#deps = deps;
     this.#validUntil = begunAt + limits.bucketLeaseMilliseconds;
   }
 
   /** The others do not take this node for dead yet, and wait for its consent before anything is deleted. */
   get isValid(): boolean {
-    return this.#parts.clock.monotonic() < this.#validUntil;
+    return this.#deps.clock.monotonic() < this.#validUntil;
   }
 
   /** The metadata has refused the last heartbeat for lack of space. It still serves reads. */
@@ -86,7 +86,7 @@ export class Heartbeat {
   async tryToRenew(): Promise<boolean> {
     if (this.isValid) return true;
     const done = new AbortController();
-    const late = sleep(this.#parts.clock, limits.bucketRenewalMilliseconds, done.signal);
+    const late = sleep(this.#deps.clock, limits.bucketRenewalMilliseconds, done.signal);
     const renew = async () => {
       // A heartbeat that was already in flight may be too old.
       while (!this.isValid && !done.signal.aborted) await this.beat();
@@ -125,7 +125,7 @@ export class Heartbeat {
   }
 
   async #beat(): Promise<void> {
-    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.#parts;
+    const { kv, clock, session, reading, applied, confirmedChange, onOver } = this.#deps;
     const sentAt = clock.monotonic();
     const [knownRevision, knownChange] = [applied(), confirmedChange()];
     const key = beatKey(session);
@@ -160,7 +160,7 @@ export class Heartbeat {
 
   /** Never rejects. */
   async #run(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
@@ -175,7 +175,7 @@ export class Heartbeat {
   }
 
   async #endSilent(): Promise<void> {
-    const { kv, clock, session: self } = this.#parts;
+    const { kv, clock, session: self } = this.#deps;
     const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
     const now = clock.monotonic();
     const alive = new Set<string>();

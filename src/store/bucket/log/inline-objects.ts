@@ -15,24 +15,24 @@ export async function readInlineObject(kv: Pick<KvStore, 'get'>, name: string): 
   return row?.contents?.length === row?.bytes ? row?.contents : undefined;
 }
 
-export interface InlineObjectsParts {
+export interface InlineObjectsDeps {
   readonly kv: Pick<KvStore, 'get'>;
   readonly objects: Pick<ObjectStore, 'put'>;
   readonly rows: Pick<ObjectRows, 'has'>;
 }
 
 export class InlineObjects {
-  readonly #parts: InlineObjectsParts;
+  readonly #deps: InlineObjectsDeps;
   readonly #names = new Set<string>();
 
-  constructor(parts: InlineObjectsParts) {
-    this.#parts = parts;
+  constructor(deps: InlineObjectsDeps) {
+    this.#deps = deps;
   }
 
   /** Returns false if the bucket has not taken an object without blobs. Its row must then hold its contents, and `add` must follow. */
   async put(name: string, { bytes, contents }: EncodedObject): Promise<boolean> {
     try {
-      await this.#parts.objects.put(name, [bytes]);
+      await this.#deps.objects.put(name, [bytes]);
       return true;
     } catch (error) {
       if (bytes.length > Math.min(contents.length, limits.bucketInlineObjectBytesMax)) throw error;
@@ -46,7 +46,7 @@ export class InlineObjects {
   }
 
   async save(): Promise<void> {
-    const { kv, objects, rows } = this.#parts;
+    const { kv, objects, rows } = this.#deps;
     for (const name of this.#names) {
       const bytes = rows.has(name) ? await readInlineObject(kv, name) : undefined;
       if (bytes !== undefined) await objects.put(name, [bytes]);

@@ -34,7 +34,7 @@ interface Manifest {
   readonly objects: readonly LogObject[];
 }
 
-export interface SavedRowsParts {
+export interface SavedRowsDeps {
   readonly fs: FileSystem;
   readonly directory: string;
   readonly index: IndexHome;
@@ -43,14 +43,14 @@ export interface SavedRowsParts {
 }
 
 export class SavedRows {
-  readonly #parts: SavedRowsParts;
+  readonly #deps: SavedRowsDeps;
   readonly #manifestPath: string;
   readonly #tablePath: string;
 
-  constructor(parts: SavedRowsParts) {
-    this.#parts = parts;
-    this.#manifestPath = join(parts.directory, 'objects');
-    this.#tablePath = join(parts.directory, 'table');
+  constructor(deps: SavedRowsDeps) {
+    this.#deps = deps;
+    this.#manifestPath = join(deps.directory, 'objects');
+    this.#tablePath = join(deps.directory, 'table');
   }
 
   /** Undefined if there are none that can be used. */
@@ -68,7 +68,7 @@ export class SavedRows {
   }
 
   async #load(revision: number): Promise<Pick<KnownRows, 'memory' | 'index' | 'usage'> | undefined> {
-    const { fs, index: home, indexMemoryBytes } = this.#parts;
+    const { fs, index: home, indexMemoryBytes } = this.#deps;
     const saved = await loadTable(fs, this.#tablePath);
     const shares = sharesOf(indexMemoryBytes);
     if (saved === undefined || saved.position.segment !== revision) return undefined;
@@ -92,7 +92,7 @@ export class SavedRows {
 
   /** Saves what the catalog knows. It must not change meanwhile, nor afterwards. */
   async save(catalog: Catalog, manifest: Manifest): Promise<void> {
-    const { fs } = this.#parts;
+    const { fs } = this.#deps;
     await catalog.flush();
     if (!(await catalog.saveMemory((source) => saveTable(fs, this.#tablePath, source)))) return;
     const text = JSON.stringify(manifest);
@@ -101,7 +101,7 @@ export class SavedRows {
 
   /** Removes the file: if this process dies, the next one must not find it. */
   async #takeManifest(): Promise<Manifest | undefined> {
-    const { fs, directory } = this.#parts;
+    const { fs, directory } = this.#deps;
     const file = await fs.open(this.#manifestPath, 'read');
     if (file === undefined) return undefined;
     const bytes = Buffer.alloc(await file.size());

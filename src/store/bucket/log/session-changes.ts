@@ -19,7 +19,7 @@ export interface Change {
   readonly success: readonly Operation[];
 }
 
-export interface OwnChangesParts {
+export interface OwnChangesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -29,14 +29,14 @@ export interface OwnChangesParts {
 }
 
 export class OwnChanges {
-  readonly #parts: OwnChangesParts;
+  readonly #deps: OwnChangesDeps;
   #last = 0;
   #confirmed = 0;
   /** The change that was asked for last. Never rejects. */
   #before: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: OwnChangesParts) {
-    this.#parts = parts;
+  constructor(deps: OwnChangesDeps) {
+    this.#deps = deps;
   }
 
   /** The number of the last change that is known to be made. Metadata that knows of fewer has gone back to an older state. */
@@ -54,14 +54,14 @@ export class OwnChanges {
    * in time; then nobody knows.
    */
   make(change: Change): Promise<boolean> {
-    const end = this.#parts.clock.monotonic() + limits.bucketPatienceMilliseconds;
+    const end = this.#deps.clock.monotonic() + limits.bucketPatienceMilliseconds;
     const made = this.#before.then(() => this.#make(change, end));
     this.#before = made.catch(() => {});
     return made;
   }
 
   async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
-    const { kv, clock, random, session, onOver } = this.#parts;
+    const { kv, clock, random, session, onOver } = this.#deps;
     // Those before it have waited in vain.
     if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not answer');
     const number = ++this.#last;

@@ -6,15 +6,15 @@ import { findOwnObject } from '../blob-reader.js';
 import type { ObjectCache } from '../cache/object-cache.js';
 import type { ObjectRows } from '../log/object-rows.js';
 
-export interface FindCopyParts {
+export interface FindCopyDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly cache: ObjectCache;
   readonly rows: ObjectRows;
 }
 
 /** Whether there is a copy where the blob's row says. `missing`: numbers of objects that are named, and not there. */
-export async function hasCopy(parts: FindCopyParts, hash: BlobHash, missing: ReadonlySet<number>): Promise<boolean> {
-  const { objects, cache, rows } = parts;
+export async function hasCopy(deps: FindCopyDeps, hash: BlobHash, missing: ReadonlySet<number>): Promise<boolean> {
+  const { objects, cache, rows } = deps;
   const row = rows.catalog.find(hash);
   if (row === undefined || row.damaged || missing.has(row.segment)) return false;
   if (!row.large) return rows.object(row.segment) !== undefined;

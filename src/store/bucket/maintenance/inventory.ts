@@ -21,7 +21,7 @@ import type { SharedOrder } from '../log/commit-log.js';
 import { readInlineObject } from '../log/inline-objects.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 
-export interface InventoryParts {
+export interface InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get'>;
   readonly order: SharedOrder;
@@ -40,8 +40,8 @@ export interface Inventory {
 }
 
 /** Lists the log, and reads nothing of it. Fails with `unavailable` when this node's session ends meanwhile. */
-export async function takeInventory(parts: InventoryParts): Promise<Inventory> {
-  const { kv, objects, order, rows } = parts;
+export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
+  const { kv, objects, order, rows } = deps;
   const lastChanges = new Map<string, number>();
   for await (const { key, value } of itemsBelow(kv, lastChangePrefix)) {
     lastChanges.set(nameBehind(lastChangePrefix, key), decodeNumber(value));

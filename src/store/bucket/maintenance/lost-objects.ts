@@ -11,8 +11,8 @@ import { findOwnObject } from '../blob-reader.js';
 import { type Difference, differenceKey, encodeDifference, headKey } from '../format/commit-log-rows.js';
 import { largeFolder } from '../format/large-object.js';
 import type { CommitWriter } from '../log/commit-writer.js';
-import { type FindCopyParts, hasObject } from './find-in-bucket.js';
-import { type Inventory, type InventoryParts, takeInventory } from './inventory.js';
+import { type FindCopyDeps, hasObject } from './find-in-bucket.js';
+import { type Inventory, type InventoryDeps, takeInventory } from './inventory.js';
 
 /** A blob whose bytes are gone, and where its row says that they are. */
 export interface LostBlob {
@@ -20,11 +20,11 @@ export interface LostBlob {
   readonly row: BlobRow;
 }
 
-type FindParts = Omit<FindCopyParts, 'objects'> & Pick<InventoryParts, 'objects' | 'order'>;
+type FindDeps = Omit<FindCopyDeps, 'objects'> & Pick<InventoryDeps, 'objects' | 'order'>;
 
 /** The blobs in the missing objects of the log, given by their numbers, and the large blobs whose own objects are gone. */
-export async function findLostBlobs(parts: FindParts, missing: ReadonlySet<number>): Promise<LostBlob[]> {
-  const { objects, cache, rows, order } = parts;
+export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>): Promise<LostBlob[]> {
+  const { objects, cache, rows, order } = deps;
   /** A large blob costs a request only if no object has its hash, or several do. */
   const listedOnce = new Map<string, boolean>();
   for await (const { name } of objects.list(largeFolder)) {
@@ -55,26 +55,26 @@ export async function findLostBlobs(parts: FindParts, missing: ReadonlySet<numbe
   return found;
 }
 
-export interface LostObjectsParts extends Omit<FindCopyParts, 'objects'>, InventoryParts {
+export interface LostObjectsDeps extends Omit<FindCopyDeps, 'objects'>, InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly writer: Pick<CommitWriter, 'append'>;
   readonly report: StoreReport;
 }
 
 export class LostObjects {
-  readonly #parts: LostObjectsParts;
+  readonly #deps: LostObjectsDeps;
   /** Never rejects. */
   #running: Promise<unknown> = Promise.resolve();
   #next: Promise<Inventory> | undefined;
   #missingCount = 0;
 
-  constructor(parts: LostObjectsParts) {
-    this.#parts = parts;
+  constructor(deps: LostObjectsDeps) {
+    this.#deps = deps;
   }
 
   /** Another node has found more lost objects than this one. It may not know which blobs were in them. */
   get isBehind(): boolean {
-    return this.#parts.order.difference.missing > this.#missingCount;
+    return this.#deps.order.difference.missing > this.#missingCount;
   }
 
   /** Compares the whole bucket with the metadata. Callers share a comparison that has not begun yet. */
@@ -95,10 +95,10 @@ export class LostObjects {
   }
 
   async #check(): Promise<Inventory> {
-    const { kv, order, rows, report } = this.#parts;
-    const inventory = await takeInventory(this.#parts);
+    const { kv, order, rows, report } = this.#deps;
+    const inventory = await takeInventory(this.#deps);
     const isMissing = new Set(inventory.missing.map(({ number }) => number));
-    const lost = await findLostBlobs(this.#parts, isMissing);
+    const lost = await findLostBlobs(this.#deps, isMissing);
     // A rebuild may have removed them meanwhile.
     await order.catchUp();
     const large = lost.filter(({ hash, row }) => !isMissing.has(row.segment) && rows.isAt(hash, row));
@@ -117,7 +117,7 @@ export class LostObjects {
   }
 
   async #markDamaged(lost: readonly LostBlob[]): Promise<void> {
-    const { rows, writer } = this.#parts;
+    const { rows, writer } = this.#deps;
     for (let at = 0; at < lost.length; at += limits.bucketCommitBlobsCountMax) {
       const marks = lost.slice(at, at + limits.bucketCommitBlobsCountMax).map(async ({ hash, row }) => {
         const object = rows.object(row.segment);

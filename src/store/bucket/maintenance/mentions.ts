@@ -11,10 +11,10 @@ import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Contents } from '../format/log-object.js';
 import type { LogObject } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
-import { type InventoryParts, takeInventory } from './inventory.js';
+import { type InventoryDeps, takeInventory } from './inventory.js';
 import { readContents } from './orphans.js';
 
-export interface MentionsParts extends InventoryParts {
+export interface MentionsDeps extends InventoryDeps {
   readonly reads: Pick<OpenReads, 'begin'>;
 }
 
@@ -32,17 +32,17 @@ export class Mentions {
   }
 
   /** Reads the beginnings of all objects. Undefined while the bucket and the metadata differ: then nothing may be forgotten. */
-  static async read(parts: MentionsParts): Promise<Mentions | undefined> {
-    const { order, rows, reads } = parts;
+  static async read(deps: MentionsDeps): Promise<Mentions | undefined> {
+    const { order, rows, reads } = deps;
     // Nobody deletes meanwhile what has a name now.
     const release = reads.begin();
     try {
-      const { unnamed, missing, isNewer } = await takeInventory(parts);
+      const { unnamed, missing, isNewer } = await takeInventory(deps);
       if (isNewer || missing.length > 0 || !(await order.knowsAll())) return undefined;
       const named = [...rows.objects()];
       const mentions = new Mentions(named.reduce((sum, { entriesCount }) => sum + entriesCount, 0));
       // Those without a name matter when the metadata is lost one day, and all is found again.
-      await mentions.#readAll(parts, [...named, ...unnamed]);
+      await mentions.#readAll(deps, [...named, ...unnamed]);
       return mentions;
     } finally {
       release();
@@ -50,7 +50,7 @@ export class Mentions {
   }
 
   async #readAll(
-    { objects, order }: MentionsParts,
+    { objects, order }: MentionsDeps,
     all: readonly (Pick<LogObject, 'name'> & Partial<Pick<LogObject, 'number'>>)[],
   ): Promise<void> {
     for (let at = 0; at < all.length; at += limits.bucketMentionsReadAtOnceCountMax) {

@@ -18,7 +18,7 @@ import { recordIn } from '../format/record-in.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 import type { OpenReads } from '../log/open-reads.js';
 
-export interface ObjectScrubberParts {
+export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly rows: ObjectRows;
   readonly reads: OpenReads;
@@ -29,18 +29,18 @@ export interface ObjectScrubberParts {
 }
 
 export class ObjectScrubber {
-  readonly #parts: ObjectScrubberParts;
+  readonly #deps: ObjectScrubberDeps;
 
-  constructor(parts: ObjectScrubberParts) {
-    this.#parts = parts;
+  constructor(deps: ObjectScrubberDeps) {
+    this.#deps = deps;
   }
 
   /** Fails with `canceled` when the signal is raised. What is damaged counts as missing when this resolves. */
   async scrub({ signal, onProgress = () => {} }: ScrubOptions): Promise<Scrubbed> {
     let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
-    const release = this.#parts.reads.begin();
+    const release = this.#deps.reads.begin();
     try {
-      for (const object of [...this.#parts.rows.objects()]) {
+      for (const object of [...this.#deps.rows.objects()]) {
         refuseWhenCanceled(signal);
         for await (const { size, isDamaged } of this.#checkObject(object)) {
           refuseWhenCanceled(signal);
@@ -57,7 +57,7 @@ export class ObjectScrubber {
 
   /** One answer for each blob whose row points into the object. */
   async *#checkObject(object: LogObject): AsyncGenerator<{ readonly size: number; readonly isDamaged: boolean }> {
-    const { objects, rows, damaged } = this.#parts;
+    const { objects, rows, damaged } = this.#deps;
     const errors: Promise<CairnError>[] = [];
     const bytes = await objects.get(object.name);
     const contents = bytes && readContents(object.name, bytes);
@@ -81,7 +81,7 @@ export class ObjectScrubber {
 
   /** Returns whether the blob was whole, and counts as present again. */
   async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
-    const { rows, storeAgain } = this.#parts;
+    const { rows, storeAgain } = this.#deps;
     if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
     const record = recordIn(bytes, row.offset, object.name)!;
     const pieces = row.large ? this.#readOwn(decodeOwnObject(record)) : [record.payload];
@@ -101,7 +101,7 @@ export class ObjectScrubber {
   /** Where the object itself does not tell. */
   *#rowsInto({ number }: LogObject): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
     const found: { readonly hash: BlobHash; readonly row: BlobRow }[] = [];
-    this.#parts.rows.catalog.table.forEach((hash, row) => {
+    this.#deps.rows.catalog.table.forEach((hash, row) => {
       if (row.segment === number) found.push({ hash, row });
     });
     yield* found;
@@ -125,7 +125,7 @@ export class ObjectScrubber {
   async *#readOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): AsyncGenerator<Uint8Array> {
     for (let start = 0; start < size; start += limits.bucketScrubBytesAtOnce) {
       const end = Math.min(size, start + limits.bucketScrubBytesAtOnce);
-      const bytes = await this.#parts.objects.get(object, { start, end });
+      const bytes = await this.#deps.objects.get(object, { start, end });
       if (bytes?.length !== end - start) return;
       yield bytes;
     }

@@ -14,10 +14,10 @@ import { largeFolder } from '../format/large-object.js';
 import { sessionOf } from '../format/log-names.js';
 import { Contents, contentsBytesOf } from '../format/log-object.js';
 import type { SharedOrder } from '../log/commit-log.js';
-import { type FindCopyParts, hasCopy } from './find-in-bucket.js';
+import { type FindCopyDeps, hasCopy } from './find-in-bucket.js';
 import { type Inventory, isSessionOver } from './inventory.js';
 
-export interface LeftoversParts extends FindCopyParts {
+export interface LeftoversDeps extends FindCopyDeps {
   readonly kv: Pick<KvStore, 'get'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'deleteUnfinished'>;
   readonly order: SharedOrder;
@@ -27,15 +27,15 @@ export interface LeftoversParts extends FindCopyParts {
 const nothingMissing: ReadonlySet<number> = new Set();
 
 export class Leftovers {
-  readonly #parts: LeftoversParts;
+  readonly #deps: LeftoversDeps;
 
-  constructor(parts: LeftoversParts) {
-    this.#parts = parts;
+  constructor(deps: LeftoversDeps) {
+    this.#deps = deps;
   }
 
   /** Hands what it finds over to be deleted. */
   async sweep(inventory: Inventory): Promise<void> {
-    const { kv, order, garbage, objects } = this.#parts;
+    const { kv, order, garbage, objects } = this.#deps;
     const left: string[] = [];
     for await (const { name } of objects.list(leftUseFolder)) if (!order.isLive(sessionOf(name))) left.push(name);
     garbage.add(left, order.applied);
@@ -57,7 +57,7 @@ export class Leftovers {
 
   /** The blobs that would be lost with an object of the log. Undefined for one that cannot be read, and stays. */
   async #findLacking(name: string): Promise<BlobHash[] | undefined> {
-    const contents = await readContents(this.#parts.objects, name).catch((error: unknown) => {
+    const contents = await readContents(this.#deps.objects, name).catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
       return 'damaged' as const;
     });
@@ -65,14 +65,14 @@ export class Leftovers {
     const lacking: BlobHash[] = [];
     for (const { kind, hash } of contents?.entries() ?? []) {
       const isBlob = kind === 'packed' || kind === 'own';
-      if (isBlob && !(await hasCopy(this.#parts, hash, nothingMissing))) lacking.push(hash);
+      if (isBlob && !(await hasCopy(this.#deps, hash, nothingMissing))) lacking.push(hash);
     }
     return lacking;
   }
 
   /** Objects that had a blob alone, and that no record refers to. */
   async #findLarge(kept: ReadonlySet<string>): Promise<string[]> {
-    const { kv, objects, order } = this.#parts;
+    const { kv, objects, order } = this.#deps;
     const isOver = new Map<string, boolean>();
     const found: string[] = [];
     for await (const { name } of objects.list(largeFolder)) {
@@ -89,7 +89,7 @@ export class Leftovers {
   }
 
   async #isReferred(name: string, kept: ReadonlySet<string>): Promise<boolean> {
-    const { cache, rows } = this.#parts;
+    const { cache, rows } = this.#deps;
     const hash = parseHash(name.slice(name.lastIndexOf('-') + 1));
     if (kept.has(hashKey(hash))) return true;
     if (rows.catalog.find(hash)?.large !== true) return false;

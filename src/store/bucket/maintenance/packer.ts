@@ -20,10 +20,10 @@ import { recordIn } from '../format/record-in.js';
 import { type InlineObjects, readInlineObject } from '../log/inline-objects.js';
 import type { LogObject } from '../log/object-rows.js';
 import type { OwnChanges } from '../log/session-changes.js';
-import { Mentions, type MentionsParts } from './mentions.js';
+import { Mentions, type MentionsDeps } from './mentions.js';
 import { readContents } from './orphans.js';
 
-export interface PackerParts extends MentionsParts {
+export interface PackerDeps extends MentionsDeps {
   readonly objects: Pick<ObjectStore, 'get' | 'delete' | 'list'>;
   readonly inline: Pick<InlineObjects, 'put' | 'add'>;
   readonly changes: OwnChanges;
@@ -42,15 +42,15 @@ interface Source {
 }
 
 export class Packer {
-  readonly #parts: PackerParts;
+  readonly #deps: PackerDeps;
   /** Objects that cannot be read as a whole, or have damaged blobs, by name. */
   readonly #spared = new Set<string>();
   /** How many remarks there were after the last look, or fewer since. */
   #remarksKept = 0;
   #count = 0;
 
-  constructor(parts: PackerParts) {
-    this.#parts = parts;
+  constructor(deps: PackerDeps) {
+    this.#deps = deps;
   }
 
   /** Packs once, if that is worth it. Returns whether it was. */
@@ -71,7 +71,7 @@ export class Packer {
 
   /** Packs every object that holds bytes of deleted or replaced blobs, whichever node looks after it. Returns how many are left. */
   async purge(): Promise<number> {
-    const { objects, rows } = this.#parts;
+    const { objects, rows } = this.#deps;
     const dead: (LogObject & Candidate)[] = [];
     for (const object of this.#measured(({ bytes, contentsBytes }) => bytes > contentsBytes)) {
       const isDead = (entry: Entry) => {
@@ -90,12 +90,12 @@ export class Packer {
 
   /** Returns whether it has looked which remarks are needed. */
   async #forgetRemarks(): Promise<boolean> {
-    const { rows, remarksMin } = this.#parts;
+    const { rows, remarksMin } = this.#deps;
     const countAll = () => this.#candidates().reduce((sum, { remarksCount }) => sum + remarksCount, 0);
     const count = countAll();
     this.#remarksKept = Math.min(this.#remarksKept, count);
     const isDue = count - this.#remarksKept >= Math.max(remarksMin, remarksPartMin * rows.catalog.usage.rows);
-    const mentions = isDue ? await Mentions.read(this.#parts) : undefined;
+    const mentions = isDue ? await Mentions.read(this.#deps) : undefined;
     if (mentions === undefined) return false;
     const isFull = ({ entriesCount, remarksCount }: LogObject) => 2 * remarksCount > entriesCount;
     for (const some of splitPacks(this.#candidates().filter(isFull))) await this.#packAll(some, mentions);
@@ -104,7 +104,7 @@ export class Packer {
   }
 
   async #packAll(chosen: readonly LogObject[], mentions?: Mentions): Promise<boolean> {
-    const { order } = this.#parts;
+    const { order } = this.#deps;
     // While the metadata is away, a pack gets no place.
     await order.catchUp();
     const sources: Source[] = [];
@@ -121,12 +121,12 @@ export class Packer {
   }
 
   #candidates(): (LogObject & Candidate)[] {
-    const { order } = this.#parts;
+    const { order } = this.#deps;
     return this.#measured(({ name }) => !this.#spared.has(name) && order.looksAfter(sessionOf(name)));
   }
 
   #measured(isWanted: (object: LogObject) => boolean): (LogObject & Candidate)[] {
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     return [...rows.objects()].filter(isWanted).map((object) => ({
       ...object,
       liveBytes: object.contentsBytes + rows.catalog.usage.blobBytes(object.number),
@@ -134,7 +134,7 @@ export class Packer {
   }
 
   async #read(object: LogObject): Promise<Source | undefined> {
-    const { kv, objects } = this.#parts;
+    const { kv, objects } = this.#deps;
     const bytes = (await objects.get(object.name)) ?? (await readInlineObject(kv, object.name));
     if (bytes === undefined) return undefined;
     try {
@@ -146,7 +146,7 @@ export class Packer {
   }
 
   async #pack(sources: readonly Source[], mentions: Mentions | undefined): Promise<boolean> {
-    const { objects, inline, order, changes, session } = this.#parts;
+    const { objects, inline, order, changes, session } = this.#deps;
     // All rows are looked at in one step, that of this revision.
     const revision = order.applied;
     const items = this.#gather(sources, mentions);
@@ -193,7 +193,7 @@ export class Packer {
 
   /** What the pack has to say. Undefined if an object must be left as it is. */
   #gather(sources: readonly Source[], mentions: Mentions | undefined): LogItem[] | undefined {
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     const { catalog } = rows;
     const numbers = new Set(sources.map(({ object }) => object.number));
     /** Where the oldest object stands that stays, and may say anything. */

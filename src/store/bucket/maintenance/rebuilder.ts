@@ -24,12 +24,12 @@ import type { Heartbeat } from '../log/heartbeat.js';
 import type { LogObject } from '../log/object-rows.js';
 import type { OwnChanges } from '../log/session-changes.js';
 import type { SessionStore } from '../session-store.js';
-import { type FindCopyParts, hasCopy, hasObject } from './find-in-bucket.js';
+import { type FindCopyDeps, hasCopy, hasObject } from './find-in-bucket.js';
 import { takeInventory } from './inventory.js';
 import { findLostBlobs, type LostBlob, noteDifference } from './lost-objects.js';
 import { readContents } from './orphans.js';
 
-export interface RebuilderParts extends FindCopyParts {
+export interface RebuilderDeps extends FindCopyDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'delete'>;
   readonly order: SharedOrder;
@@ -96,10 +96,10 @@ class Unnamed {
 }
 
 export class Rebuilder {
-  readonly #parts: RebuilderParts;
+  readonly #deps: RebuilderDeps;
 
-  constructor(parts: RebuilderParts) {
-    this.#parts = parts;
+  constructor(deps: RebuilderDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -112,10 +112,10 @@ export class Rebuilder {
     onFound = () => {},
     onDone = () => {},
   }: RebuildOptions = {}): Promise<Rebuilt> {
-    const { kv, objects, fence } = this.#parts;
+    const { kv, objects, fence } = this.#deps;
     await fence.refuseOtherDeployment(signal);
     await this.#awaitSilent(signal);
-    const { unnamed, missing, isNewer } = await takeInventory(this.#parts);
+    const { unnamed, missing, isNewer } = await takeInventory(this.#deps);
     if (isNewer || fence.isSuperseded) await onForgetful();
     const found = await this.#readAll(unnamed, signal);
     onFound(found.objects.reduce((sum, { bytes }) => sum + bytes, 0));
@@ -131,7 +131,7 @@ export class Rebuilder {
       onDone(bytes);
     }
     // Not before all is taken in: an object that is not would seem to be older than these deletions.
-    const lost = await this.#forget(await findLostBlobs(this.#parts, isMissing));
+    const lost = await this.#forget(await findLostBlobs(this.#deps, isMissing));
     await this.#dropObjects(missing);
     await fence.takeOver();
     await noteDifference(kv, noDifference);
@@ -140,7 +140,7 @@ export class Rebuilder {
 
   /** Servers that were killed, or that the metadata knows from a backup, seem to live until nothing was heard of them for long. */
   async #awaitSilent(signal: AbortSignal | undefined): Promise<void> {
-    const { order, heartbeat, clock, session } = this.#parts;
+    const { order, heartbeat, clock, session } = this.#deps;
     while (order.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
       refuseWhenCanceled(signal);
       if (order.isOver) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
@@ -155,7 +155,7 @@ export class Rebuilder {
     const names = new Set(unnamed.map(({ name }) => name));
     await this.#readEach(unnamed, signal, (object, contents) => found.add(object, contents, (name) => names.has(name)));
     // What was deleted since is told by the others.
-    await this.#readEach([...this.#parts.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
+    await this.#readEach([...this.#deps.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
     return found.sort();
   }
 
@@ -165,7 +165,7 @@ export class Rebuilder {
     onRead: (object: T, contents: Contents) => void,
   ): Promise<void> {
     await this.#inSteps(objects, signal, async (object) => {
-      const contents = await readContents(this.#parts.objects, object.name).catch((error: unknown) => {
+      const contents = await readContents(this.#deps.objects, object.name).catch((error: unknown) => {
         if (errorCode(error) !== 'corrupt') throw error;
         return undefined;
       });
@@ -186,7 +186,7 @@ export class Rebuilder {
 
   /** Deletes blobs, but for those that somebody has stored again. Returns how many. */
   async #forget(lost: readonly LostBlob[]): Promise<number> {
-    const { rows, deletions } = this.#parts;
+    const { rows, deletions } = this.#deps;
     const places = new Map(lost.map(({ hash, row }) => [hashKey(hash), row]));
     // Until all nodes have agreed that a blob goes, their clients may be told that it is there, or store it.
     const isHeld = (hash: BlobHash) => !rows.isAt(hash, places.get(hashKey(hash))!);
@@ -199,7 +199,7 @@ export class Rebuilder {
     found: Unnamed,
     isMissing: ReadonlySet<number>,
   ): Promise<{ readonly blobs: number; readonly bytes: number }> {
-    const bytes = await this.#parts.objects.get(name);
+    const bytes = await this.#deps.objects.get(name);
     let taken = { blobs: 0, bytes: 0 };
     if (bytes === undefined) return taken;
     const contents = new Contents(name, bytes);
@@ -209,7 +209,7 @@ export class Rebuilder {
       if (found.isDeletedSince(entry.hash, contents) || (await isKnown(entry))) return;
       const item = await this.#itemOf(entry, bytes, name);
       if (item === undefined) return;
-      await this.#parts.store.takeIn(entry.hash, item);
+      await this.#deps.store.takeIn(entry.hash, item);
       if (entry.kind === 'note') return;
       taken = { blobs: taken.blobs + 1, bytes: taken.bytes + entry.size };
     };
@@ -224,21 +224,21 @@ export class Rebuilder {
   }
 
   #hasLaterNote({ hash }: PlacedEntry, { revision }: Contents, isMissing: ReadonlySet<number>): boolean {
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     const row = rows.catalog.find(hash);
     if (row === undefined || row.damaged || isMissing.has(row.segment)) return false;
     return (rows.object(row.segment)?.position ?? 0) > revision;
   }
 
   async #isStored({ hash, part }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isPartOnly = this.#parts.rows.catalog.find(hash)?.part === true;
-    return (part === true || !isPartOnly) && (await hasCopy(this.#parts, hash, isMissing));
+    const isPartOnly = this.#deps.rows.catalog.find(hash)?.part === true;
+    return (part === true || !isPartOnly) && (await hasCopy(this.#deps, hash, isMissing));
   }
 
   /** Undefined if its bytes are damaged, or gone. */
   async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
     const { hash, size, kind } = entry;
-    const part = entry.part && this.#parts.rows.staysPart(hash);
+    const part = entry.part && this.#deps.rows.staysPart(hash);
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
     if (kind === 'packed') {
@@ -246,13 +246,13 @@ export class Rebuilder {
     }
     if (kind === 'note') return { entry: { kind, hash, size, part }, record };
     const own = decodeOwnObject(record);
-    const isThere = hashesEqual(own.digest.hash, hash) && (await hasObject(this.#parts.objects, own.object, size));
+    const isThere = hashesEqual(own.digest.hash, hash) && (await hasObject(this.#deps.objects, own.object, size));
     return isThere ? { entry: { kind, hash, size, part }, record } : undefined;
   }
 
   /** The metadata names these objects no more. */
   async #dropObjects(missing: readonly LogObject[]): Promise<void> {
-    const { changes, session } = this.#parts;
+    const { changes, session } = this.#deps;
     const step = limits.kvOperationsCountMax / 2;
     for (let at = 0; at < missing.length; at += step) {
       const keys = missing.slice(at, at + step).map(({ name }) => objectKey(name));

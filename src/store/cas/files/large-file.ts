@@ -16,7 +16,7 @@ import { ChecksumPage, checksumPageBytes } from './checksum-page.js';
 const { blockBytes, checksumPageBlocks, checksumPagesCountMax } = limits;
 const keptBlocksMax = checksumPagesCountMax * checksumPageBlocks;
 
-export interface LargeFileParts {
+export interface LargeFileDeps {
   readonly digest: Digest;
   readonly file: Pick<OpenFile, 'path' | 'read' | 'readNow'>;
   /** The large file closes it. */
@@ -32,7 +32,7 @@ export function keptChecksumBytes(size: number): number {
 export class LargeFile {
   readonly digest: Digest;
   readonly path: string;
-  readonly #file: LargeFileParts['file'];
+  readonly #file: LargeFileDeps['file'];
   readonly #record: RecordReader;
   readonly #closeFile: () => Promise<void>;
   /** The page that was loaded last comes first. */
@@ -41,7 +41,7 @@ export class LargeFile {
   #loadingWhole: Promise<ChecksumPage> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor({ digest, file, record, closeFile }: LargeFileParts) {
+  constructor({ digest, file, record, closeFile }: LargeFileDeps) {
     this.digest = digest;
     this.path = file.path;
     this.#file = file;

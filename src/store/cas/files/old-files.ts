@@ -11,7 +11,7 @@ import type { LargeFileName, LargeFiles } from './large-files.js';
 import { recordAt } from './open-blob.js';
 import type { OpenLargeFiles } from './open-large-files.js';
 
-export interface OldFilesParts {
+export interface OldFilesDeps {
   readonly log: Log;
   readonly files: LargeFiles;
   readonly openFiles: OpenLargeFiles;
@@ -23,7 +23,7 @@ export interface OldFilesParts {
 
 /** The file that a large blob's record refers to; undefined if the record is damaged. A later opening sweeps the file then. */
 export async function fileOf(
-  { log }: Pick<OldFilesParts, 'log'>,
+  { log }: Pick<OldFilesDeps, 'log'>,
   hash: BlobHash,
   row: BlobRow,
 ): Promise<LargeFileName | undefined> {
@@ -41,7 +41,7 @@ export async function fileOf(
  * Resolves when this thread has closed it, or leaves that to its last reader. Never rejects.
  */
 export function closeForAll(
-  { watchers, openFiles }: Pick<OldFilesParts, 'watchers' | 'openFiles'>,
+  { watchers, openFiles }: Pick<OldFilesDeps, 'watchers' | 'openFiles'>,
   hash: BlobHash,
 ): Promise<void> {
   for (const watcher of watchers) watcher({ kind: 'large-blob-removed', hash });
@@ -50,7 +50,7 @@ export function closeForAll(
 
 /** Removes the file. If its name is unknown, a later opening sweeps it. */
 export async function dropFile(
-  { files, durability, lagging }: Pick<OldFilesParts, 'files' | 'durability' | 'lagging'>,
+  { files, durability, lagging }: Pick<OldFilesDeps, 'files' | 'durability' | 'lagging'>,
   name: LargeFileName | undefined,
 ): Promise<void> {
   if (name === undefined) files.leaveBehind();

@@ -17,12 +17,12 @@ import { applyRecord, type BlobCheck, decode, placesOf } from './check-blobs.js'
 type Directory = Pick<BlobCheck, 'fs' | 'directory' | 'random'>;
 
 /** Writes and deletions fail with `failed_precondition`. */
-export async function openReadOnlyStore(parts: Directory): Promise<BlobStore> {
-  await readStoreId(parts);
-  const table = await readTable(parts);
-  const segments = new SegmentFiles(parts.fs, join(parts.directory, 'log'));
+export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
+  await readStoreId(deps);
+  const table = await readTable(deps);
+  const segments = new SegmentFiles(deps.fs, join(deps.directory, 'log'));
   const places = {
-    ...placesOf(parts, table, segments, () => {}),
+    ...placesOf(deps, table, segments, () => {}),
     find: (hash: BlobHash) => unlessNote(table.get(hash)),
   };
   let sorted: Digest[] | undefined;
@@ -30,7 +30,7 @@ export async function openReadOnlyStore(parts: Directory): Promise<BlobStore> {
     sorted ??= sortedBlobs(table);
     return sorted;
   };
-  const refuse = () => Promise.reject(new CairnError('failed_precondition', `${parts.directory} is read-only`));
+  const refuse = () => Promise.reject(new CairnError('failed_precondition', `${deps.directory} is read-only`));
   return {
     open: (hash) => openBlob(places, hash),
     stat: async (hashes, options = {}) =>

@@ -20,7 +20,7 @@ import { CommitQueue } from '../writes/commit-queue.js';
 import { NoteReader } from './key-record-reader.js';
 import { RecentNotes } from './recent-key-records.js';
 
-export interface LocalNotesParts {
+export interface LocalNotesDeps {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
@@ -40,17 +40,17 @@ type Replaces = Parameters<OwnNotes['write']>[1];
 
 export class LocalNotes implements OwnNotes {
   onWritten: (note: Digest) => void = () => {};
-  readonly #parts: LocalNotesParts;
+  readonly #deps: LocalNotesDeps;
   /** Who waits for a note. They are kept apart from those who wait for a blob of the same name, which there never is. */
   readonly #waiting = new CommitQueue();
   readonly #reader: NoteReader;
   /** For looks at all notes, which are to see the disk. */
   readonly #forgetful: NoteReader;
 
-  constructor(parts: LocalNotesParts) {
-    this.#parts = parts;
-    this.#reader = new NoteReader(parts.places, new RecentNotes());
-    this.#forgetful = new NoteReader(parts.places);
+  constructor(deps: LocalNotesDeps) {
+    this.#deps = deps;
+    this.#reader = new NoteReader(deps.places, new RecentNotes());
+    this.#forgetful = new NoteReader(deps.places);
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -58,8 +58,8 @@ export class LocalNotes implements OwnNotes {
   }
 
   async write(notes: readonly Note[], replaces?: Replaces): Promise<void> {
-    await this.#parts.run(async () => {
-      const { reserve, allow, log } = this.#parts;
+    await this.#deps.run(async () => {
+      const { reserve, allow, log } = this.#deps;
       if (reserve.isFull) await reserve.refill();
       await allow('notes');
       await log.waitForRoom();
@@ -74,7 +74,7 @@ export class LocalNotes implements OwnNotes {
   #write(note: Note, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = note;
     assert(bytes.length <= limits.noteBytesMax, 'a note is short');
-    const { log, catalog, commits, syncFailure, reserve } = this.#parts;
+    const { log, catalog, commits, syncFailure, reserve } = this.#deps;
     const append = async () => {
       syncFailure.refuseWrites();
       reserve.refuseWhenFull();
@@ -97,11 +97,11 @@ export class LocalNotes implements OwnNotes {
   }
 
   get count(): number {
-    return this.#parts.catalog.usage.notes;
+    return this.#deps.catalog.usage.notes;
   }
 
   async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundNote[]> {
-    const { catalog } = this.#parts;
+    const { catalog } = this.#deps;
     const keys = (await catalog.list({ after, limit, end, notesOnly: true })).map(({ hash }) => hash);
     // Looked up first: what is written while the notes are read must not pass for the version that was read.
     const versions = keys.map((key) => versionOf(catalog.find(key)));
@@ -110,14 +110,14 @@ export class LocalNotes implements OwnNotes {
   }
 
   delete(keys: readonly BlobHash[]): Promise<boolean[]> {
-    return this.#parts.deleteRows(keys, { spares: (row) => !row.note });
+    return this.#deps.deleteRows(keys, { spares: (row) => !row.note });
   }
 
   async drop(notes: readonly FoundNote[], isHeld: (key: BlobHash) => boolean): Promise<number> {
     const versions = new Set(notes.map(({ version }) => version));
     const keys = notes.map(({ key }) => key);
     const spares = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
-    return (await this.#parts.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
+    return (await this.#deps.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
   }
 
   /** Reads the notes whose keys begin with this byte, so that those are set aside that are damaged. */

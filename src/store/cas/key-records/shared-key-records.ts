@@ -9,7 +9,7 @@ import type { StoreOwner } from '../main-thread-store.js';
 import { NoteReader } from './key-record-reader.js';
 import { RecentNotes } from './recent-key-records.js';
 
-export interface SharedNotesParts {
+export interface SharedNotesDeps {
   /** Finds the rows of notes, too. */
   readonly places: BlobPlaces;
   readonly owner: Pick<StoreOwner, 'writeNotes' | 'noteWritten'>;
@@ -17,12 +17,12 @@ export interface SharedNotesParts {
 }
 
 export class SharedNotes implements NoteStore {
-  readonly #parts: SharedNotesParts;
+  readonly #deps: SharedNotesDeps;
   readonly #reader: NoteReader;
 
-  constructor(parts: SharedNotesParts) {
-    this.#parts = parts;
-    this.#reader = new NoteReader(parts.places, new RecentNotes());
+  constructor(deps: SharedNotesDeps) {
+    this.#deps = deps;
+    this.#reader = new NoteReader(deps.places, new RecentNotes());
   }
 
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -30,7 +30,7 @@ export class SharedNotes implements NoteStore {
   }
 
   write(notes: readonly Note[]): Promise<void> {
-    return this.#parts.owner.writeNotes(notes);
+    return this.#deps.owner.writeNotes(notes);
   }
 
   keep(notes: readonly Note[]): Promise<void> {
@@ -39,7 +39,7 @@ export class SharedNotes implements NoteStore {
 
   /** Most who wait have their answer before it is worth asking. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
-    const { owner, clock } = this.#parts;
+    const { owner, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const cancel = clock.after(limits.sharedStoredQuestionMilliseconds, () =>
         owner.noteWritten(key, signal).then(resolve, reject),

@@ -6,7 +6,7 @@ import type { Parents } from '../../../lib/blake3/slice/slice-encoder.js';
 import { parentBytes } from '../../../lib/blake3/slice/subtree-hasher.js';
 import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 
-export interface StoredParentsParts {
+export interface StoredParentsDeps {
   readonly fs: FileSystem;
   readonly path: string;
   /** Makes the file anew. The signal ends the wait for it. */
@@ -14,15 +14,15 @@ export interface StoredParentsParts {
 }
 
 export class StoredParents implements Parents {
-  readonly #parts: StoredParentsParts;
+  readonly #deps: StoredParentsDeps;
   #file: OpenFile | undefined;
   #signal: AbortSignal | undefined;
   readonly #page = new Uint8Array(limits.outboardPageBytes);
   /** The page's offset in the file. */
   #pageStart = Number.POSITIVE_INFINITY;
 
-  constructor(parts: StoredParentsParts) {
-    this.#parts = parts;
+  constructor(deps: StoredParentsDeps) {
+    this.#deps = deps;
   }
 
   get isOpen(): boolean {
@@ -54,13 +54,13 @@ export class StoredParents implements Parents {
   }
 
   async #openNew(): Promise<void> {
-    await this.#parts.make(this.#signal);
+    await this.#deps.make(this.#signal);
     if (!(await this.#openFile())) throw new CairnError('not_found', 'the blob was deleted meanwhile');
   }
 
   async #openFile(): Promise<boolean> {
     this.#pageStart = Number.POSITIVE_INFINITY;
-    this.#file = await this.#parts.fs.open(this.#parts.path, 'read');
+    this.#file = await this.#deps.fs.open(this.#deps.path, 'read');
     return this.isOpen;
   }
 

@@ -39,7 +39,7 @@ export interface CatalogLog {
   makeDurable(): Promise<void>;
 }
 
-export interface CatalogParts {
+export interface CatalogDeps {
   readonly memory: MemoryRows;
   readonly index: IndexDb;
   /** The sums over the index's rows. From now on the catalog changes them. */
@@ -74,7 +74,7 @@ export class Catalog {
   /** What a replay from the last saved table would have to do. */
   #unsaved = { changes: 0, logBytes: 0 };
 
-  constructor({ memory, index, usage, indexedTo, saveChangesMin, log }: CatalogParts) {
+  constructor({ memory, index, usage, indexedTo, saveChangesMin, log }: CatalogDeps) {
     this.#saveChangesMin = saveChangesMin;
     this.#memory = memory;
     this.#index = index;

@@ -23,7 +23,7 @@ import {
 } from '../scrub-record.js';
 import type { StoreReport } from '../store-report.js';
 
-export interface ScrubberParts {
+export interface ScrubberDeps {
   readonly store: Pick<LocalStore, 'list' | 'verify' | 'damagedCount'>;
   readonly place: ScrubRecordPlace;
   readonly clock: Clock;
@@ -62,7 +62,7 @@ const { scrubRoundMilliseconds: roundTime } = limits;
 const partTime = roundTime / scrubPartCount;
 
 export class Scrubber {
-  readonly #parts: ScrubberParts;
+  readonly #deps: ScrubberDeps;
   #record: ScrubRecord;
   #isSaved = true;
   #savedAt: number;
@@ -72,19 +72,19 @@ export class Scrubber {
   /** Calls of `scrubNow` under way: while there are any, nothing pauses. */
   #hurried = 0;
 
-  private constructor(parts: ScrubberParts, record: ScrubRecord) {
-    this.#parts = parts;
+  private constructor(deps: ScrubberDeps, record: ScrubRecord) {
+    this.#deps = deps;
     this.#record = record;
-    this.#savedAt = parts.clock.monotonic();
+    this.#savedAt = deps.clock.monotonic();
   }
 
-  static async open(parts: ScrubberParts): Promise<Scrubber> {
-    const record = await parts.place.read().catch((err: unknown) => {
+  static async open(deps: ScrubberDeps): Promise<Scrubber> {
+    const record = await deps.place.read().catch((err: unknown) => {
       if (errorCode(err) !== 'corrupt') throw err;
-      parts.report('warn', 'when blobs were last checked is not known any more', { err });
+      deps.report('warn', 'when blobs were last checked is not known any more', { err });
       return undefined;
     });
-    return new Scrubber(parts, record ?? emptyScrubRecord);
+    return new Scrubber(deps, record ?? emptyScrubRecord);
   }
 
   /** Starts to check blobs in the background. */
@@ -97,7 +97,7 @@ export class Scrubber {
     return {
       checkedSince: Math.min(...lookedAt),
       checkedPart: lookedAt.filter((time) => time > 0).length / scrubPartCount,
-      damaged: this.#parts.store.damagedCount,
+      damaged: this.#deps.store.damagedCount,
       unreadable: unreadable.reduce((sum, count) => sum + count, 0),
     };
   }
@@ -141,7 +141,7 @@ export class Scrubber {
 
   /** Never rejects. */
   async #goRound(): Promise<void> {
-    const { clock, report } = this.#parts;
+    const { clock, report } = this.#deps;
     const { signal } = this.#closing;
     for (let pause: number = limits.scrubDelayMilliseconds; ; ) {
       await sleep(clock, pause, signal);
@@ -161,7 +161,7 @@ export class Scrubber {
   /** The pause until the next part: none if a part was not checked for longer than a round takes. */
   #dueIn(): number {
     const { lookedAt } = this.#record;
-    const now = this.#parts.clock.now();
+    const now = this.#deps.clock.now();
     if (Math.min(...lookedAt) <= now - roundTime) return 0;
     // The system's clock may have been set back.
     return Math.min(partTime, Math.max(0, Math.max(...lookedAt) + partTime - now));
@@ -180,7 +180,7 @@ export class Scrubber {
 
   /** Checks a part, or the rest of it if it is under way. */
   async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#deps;
     let at: PartUnderWay = this.#record.underWay ?? { part, began: clock.now(), after: undefined, unreadable: 0 };
     const rest = this.#pace(signal);
     for (let isLast = false; !isLast; ) {
@@ -200,7 +200,7 @@ export class Scrubber {
         await this.#saveSometimes();
       }
     }
-    await this.#parts.checkNotes?.(part);
+    await this.#deps.checkNotes?.(part);
     const { lookedAt, unreadable } = this.#record;
     this.#change({
       lookedAt: lookedAt.with(part, at.began),
@@ -211,7 +211,7 @@ export class Scrubber {
   }
 
   async #check({ hash, size }: Digest, unreadable: number, rest: (bytes: number) => Promise<void>): Promise<Scrubbed> {
-    const { store, mend, report } = this.#parts;
+    const { store, mend, report } = this.#deps;
     const found = { blobs: 1, bytes: size, damaged: 0, unreadable: 0 };
     try {
       if ((await store.verify(hash, rest)) !== 'damaged') return found;
@@ -228,7 +228,7 @@ export class Scrubber {
 
   /** Returns a function that pauses after each read, so that others get the thread and the disk. */
   #pace(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
-    const { clock, background } = this.#parts;
+    const { clock, background } = this.#deps;
     let resumed = clock.monotonic();
     let worked = 0;
     let bytesRead = 0;
@@ -258,12 +258,12 @@ export class Scrubber {
   }
 
   async #saveSometimes(): Promise<void> {
-    if (this.#parts.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
+    if (this.#deps.clock.monotonic() - this.#savedAt >= limits.scrubSaveMilliseconds) await this.#save();
   }
 
   /** Never rejects: if the record cannot be written, a restart only checks more blobs again. */
   async #save(): Promise<void> {
-    const { place, clock, report } = this.#parts;
+    const { place, clock, report } = this.#deps;
     this.#savedAt = clock.monotonic();
     this.#isSaved = true;
     await place.write(this.#record).catch((err: unknown) => {

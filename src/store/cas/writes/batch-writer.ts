@@ -20,7 +20,7 @@ import type { Catalog } from '../rows/catalog.js';
 import type { SyncFailure } from '../sync-failure.js';
 import type { CommitQueue } from './commit-queue.js';
 
-export interface BatchWriterParts {
+export interface BatchWriterDeps {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
@@ -41,7 +41,7 @@ export interface BatchWriterParts {
 }
 
 export class BatchWriter implements AppendWitness {
-  readonly #parts: BatchWriterParts;
+  readonly #deps: BatchWriterDeps;
   readonly #blobs: readonly NamedBlob[];
   /** While a blob is under way, this has the answer that it gets if all goes well. */
   readonly #answers: (WriteResult | CairnError)[];
@@ -51,8 +51,8 @@ export class BatchWriter implements AppendWitness {
   /** The first error that is not a `CairnError`. It means a bug, so the whole call fails with it. */
   #defect: unknown;
 
-  constructor(parts: BatchWriterParts, blobs: readonly NamedBlob[]) {
-    this.#parts = parts;
+  constructor(deps: BatchWriterDeps, blobs: readonly NamedBlob[]) {
+    this.#deps = deps;
     this.#blobs = blobs;
     this.#answers = new Array(blobs.length);
   }
@@ -61,8 +61,8 @@ export class BatchWriter implements AppendWitness {
   async run(): Promise<(WriteResult | CairnError)[]> {
     for (let next = 0; next < this.#blobs.length; ) {
       const { end, cost } = this.#slice(next);
-      await this.#parts.turns.take(cost);
-      await this.#parts.log.waitForRoom();
+      await this.#deps.turns.take(cost);
+      await this.#deps.log.waitForRoom();
       for (; next < end; next++) this.#begin(next, this.#blobs[next]!);
     }
     await Promise.all(this.#others);
@@ -86,7 +86,7 @@ export class BatchWriter implements AppendWitness {
   }
 
   #begin(index: number, blob: NamedBlob): void {
-    const { syncFailure, signal, areVerified } = this.#parts;
+    const { syncFailure, signal, areVerified } = this.#deps;
     try {
       refuseWhenCanceled(signal);
       syncFailure.refuseWrites();
@@ -103,7 +103,7 @@ export class BatchWriter implements AppendWitness {
   }
 
   #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
-    const { log, catalog, commits, reserve, quota, part } = this.#parts;
+    const { log, catalog, commits, reserve, quota, part } = this.#deps;
     quota?.want(digest.hash);
     const existed = digest.size === 0 || (part ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
     // A part that replaces a damaged blob may have to stay a standalone blob, which a single write decides.
@@ -111,7 +111,7 @@ export class BatchWriter implements AppendWitness {
       this.#writeOther(index, blob);
       return;
     }
-    this.#answers[index] = { digest, existed, durability: this.#parts.durability };
+    this.#answers[index] = { digest, existed, durability: this.#deps.durability };
     if (existed) return;
     this.#underWay++;
     try {
@@ -131,26 +131,26 @@ export class BatchWriter implements AppendWitness {
 
   durable(index: number, place: RecordPlace): void {
     const digest = this.#digestOf(index);
-    this.#parts.appear(digest, place);
-    this.#parts.quota?.settle(digest.size);
+    this.#deps.appear(digest, place);
+    this.#deps.quota?.settle(digest.size);
     this.#end(digest);
   }
 
   failed(index: number, error: unknown): void {
     const digest = this.#digestOf(index);
     this.#refuse(index, error);
-    this.#parts.quota?.settle(digest.size);
+    this.#deps.quota?.settle(digest.size);
     this.#end(digest);
   }
 
   #end({ hash }: Digest): void {
-    this.#parts.commits.end(hash);
+    this.#deps.commits.end(hash);
     if (--this.#underWay === 0) this.#onIdle?.();
   }
 
   #writeOther(index: number, blob: NamedBlob): void {
     this.#others.push(
-      this.#parts.writeOne(blob).then(
+      this.#deps.writeOne(blob).then(
         (result) => {
           this.#answers[index] = result;
         },

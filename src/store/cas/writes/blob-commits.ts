@@ -10,7 +10,7 @@ import type { Quota } from '../../../base/quota.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { RecordPlace } from '../../../lib/log/record.js';
 import type { LargeFileName } from '../files/large-files.js';
-import { closeForAll, dropFile, fileOf, type OldFilesParts } from '../files/old-files.js';
+import { closeForAll, dropFile, fileOf, type OldFilesDeps } from '../files/old-files.js';
 import { largeBlobRecord, packedBlobRecord } from '../rows/blob-records.js';
 import type { BlobRow } from '../rows/blob-table.js';
 import type { Catalog } from '../rows/catalog.js';
@@ -19,7 +19,7 @@ import type { SyncFailure } from '../sync-failure.js';
 import { CommitQueue } from './commit-queue.js';
 import { dropSpooled, type Spooled } from './spool.js';
 
-export interface BlobCommitsParts extends OldFilesParts {
+export interface BlobCommitsDeps extends OldFilesDeps {
   readonly catalog: Catalog;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
@@ -29,22 +29,22 @@ export interface BlobCommitsParts extends OldFilesParts {
 }
 
 export class BlobCommits {
-  readonly #parts: BlobCommitsParts;
+  readonly #deps: BlobCommitsDeps;
   readonly queue = new CommitQueue();
 
-  constructor(parts: BlobCommitsParts) {
-    this.#parts = parts;
+  constructor(deps: BlobCommitsDeps) {
+    this.#deps = deps;
   }
 
   /** What was spooled belongs to this from the call on. */
   async commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
-    const { catalog, files } = this.#parts;
+    const { catalog, files } = this.#deps;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (part) await this.#parts.allow('parts');
-      await this.#parts.log.waitForRoom();
+      if (part) await this.#deps.allow('parts');
+      await this.#deps.log.waitForRoom();
       const existed = await this.queue.run(
         digest.hash,
         () => (part ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
@@ -59,22 +59,22 @@ export class BlobCommits {
   }
 
   #hasKept(hash: BlobHash): boolean {
-    this.#parts.quota?.want(hash);
-    return this.#parts.catalog.hasKept(hash);
+    this.#deps.quota?.want(hash);
+    return this.#deps.catalog.hasKept(hash);
   }
 
   result(digest: Digest, existed: boolean): WriteResult {
-    return { digest, existed, durability: this.#parts.durability };
+    return { digest, existed, durability: this.#deps.durability };
   }
 
   /** A part that replaces a damaged standalone blob repairs that blob, so GC must not delete it later. */
   #staysPart(hash: BlobHash): true | undefined {
-    const replaced = this.#parts.catalog.find(hash);
+    const replaced = this.#deps.catalog.find(hash);
     return replaced === undefined || replaced.part === true || undefined;
   }
 
   async #commitNew(spooled: Spooled, part: true | undefined): Promise<void> {
-    const { syncFailure, reserve, quota } = this.#parts;
+    const { syncFailure, reserve, quota } = this.#deps;
     const { size } = spooled.digest;
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
@@ -88,18 +88,18 @@ export class BlobCommits {
 
   #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, part: true | undefined): Promise<void> {
     const record = packedBlobRecord(digest.hash, bytes, part);
-    return this.#parts.log.append(record, (place) => this.appear(digest, place, { large: false, part }));
+    return this.#deps.log.append(record, (place) => this.appear(digest, place, { large: false, part }));
   }
 
   /** Runs in log order, when the blob's record is durable. */
   appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'part'>): void {
-    if (!kind.part) this.#parts.quota?.want(digest.hash);
-    this.#parts.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
+    if (!kind.part) this.#deps.quota?.want(digest.hash);
+    this.#deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
     if (!kind.part) this.queue.announce(digest);
   }
 
   async #commitLarge({ digest, file, checksums }: Spooled & { kind: 'large' }, part: true | undefined): Promise<void> {
-    const { log, files, durability, lagging, syncFailure } = this.#parts;
+    const { log, files, durability, lagging, syncFailure } = this.#deps;
     const lazily = durability === 'memory';
     if (!lazily) await syncFailure.guard(() => file.sync());
     const replaced = await this.#replacedFile(digest.hash);
@@ -119,9 +119,9 @@ export class BlobCommits {
       throw error;
     }
     if (replaced === undefined) return;
-    await closeForAll(this.#parts, digest.hash);
+    await closeForAll(this.#deps, digest.hash);
     // If this fails, a later opening sweeps the old file.
-    await dropFile(this.#parts, replaced.name).catch(() => {});
+    await dropFile(this.#deps, replaced.name).catch(() => {});
   }
 
   /**
@@ -129,7 +129,7 @@ export class BlobCommits {
    * damaged, or was stored only as a part. `name` is undefined if it cannot be found out.
    */
   async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
-    const row = this.#parts.catalog.find(hash);
-    return row?.large ? { name: await fileOf(this.#parts, hash, row).catch(() => undefined) } : undefined;
+    const row = this.#deps.catalog.find(hash);
+    return row?.large ? { name: await fileOf(this.#deps, hash, row).catch(() => undefined) } : undefined;
   }
 }

@@ -7,23 +7,23 @@ import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import { askAbout } from '../quorum/query-replicas.js';
 import { enoughWithout, groupAt, missedBy } from '../quorum/replica-set.js';
-import type { WriteCopiesParts } from '../write/write-quorum.js';
+import type { WriteCopiesDeps } from '../write/write-quorum.js';
 
 /** Deletes nothing when it is known beforehand that too few nodes can be reached. */
 export function deleteCopies(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   hashes: readonly BlobHash[],
   options: DeleteOptions = {},
 ): Promise<boolean[]> {
-  return parts.changes.add(hashes, deleteOnAll(parts, hashes, options));
+  return deps.changes.add(hashes, deleteOnAll(deps, hashes, options));
 }
 
 async function deleteOnAll(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   hashes: readonly BlobHash[],
   options: DeleteOptions,
 ): Promise<boolean[]> {
-  const { map, behind, tombstones } = parts;
+  const { map, behind, tombstones } = deps;
   refuseWhenCutOff(map);
   // Parts that come back are collected once more.
   const withOldBlobs = options.partsOnly ? [] : map.withOldBlobs;
@@ -39,13 +39,13 @@ async function deleteOnAll(
     return [...new Set([...replicas, ...joining, ...leaving, ...withOldBlobs])];
   };
   const answers = await askAbout(
-    parts,
+    deps,
     hashes,
     holdersIn,
     (store, some) => store.delete(some, options),
     ({ silent }, at) => {
       const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !silent.has(nodeId));
-      return isEnough ? enoughWithout(parts, silent) : 'open';
+      return isEnough ? enoughWithout(deps, silent) : 'open';
     },
   );
   const reached = answers.map(({ silent }, at) => {

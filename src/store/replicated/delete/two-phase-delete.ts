@@ -23,7 +23,7 @@ import { NodeStores } from '../quorum/node-stores.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import type { SweptBlobs, SweptNode } from '../replica/delete-participant.js';
 
-export interface SweepsParts {
+export interface SweepsDeps {
   readonly map: ClusterMap;
   readonly behind: Pick<BehindRows, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
@@ -66,17 +66,17 @@ function isCondemnedAt({ condemned }: Pick<Sweep, 'condemned'>, blob: BlobHash):
 
 export class Sweeps {
   readonly takesOrders = true;
-  readonly #parts: SweepsParts;
+  readonly #deps: SweepsDeps;
   readonly #nodes: NodeStores<SweptNode>;
 
-  constructor(parts: SweepsParts) {
-    this.#parts = parts;
-    this.#nodes = new NodeStores({ of: parts.nodeOf, clock: parts.clock });
+  constructor(deps: SweepsDeps) {
+    this.#deps = deps;
+    this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
   }
 
   /** See `SharedBlobs` in `retain/`. */
   refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     if (map.isCurrent) return this.#refusals(blobs, () => (nodeId) => map.isUp(nodeId));
     const reason = cutOff();
     return new Map(blobs.map((blob) => [hashKey(blob), reason]));
@@ -87,7 +87,7 @@ export class Sweeps {
     blobs: readonly BlobHash[],
     reaches: (blob: BlobHash) => (nodeId: string) => boolean,
   ): ReadonlyMap<string, CairnError> {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     const impossible = blobs.filter((blob) => !canDelete(map, blob, reaches(blob)));
     return new Map(impossible.map((blob) => [hashKey(blob), refusalToDelete(map, blob, reaches(blob))]));
   }
@@ -120,7 +120,7 @@ export class Sweeps {
 
   /** Those that no client holds, on any node. */
   async #unheld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
-    const { clientNodes, nodeOf } = this.#parts;
+    const { clientNodes, nodeOf } = this.#deps;
     if (blobs.length === 0) return [];
     const nodeIds = await clientNodes();
     const answers = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
@@ -129,7 +129,7 @@ export class Sweeps {
   }
 
   async #begin(blobs: readonly BlobHash[], cause: DeletionCause): Promise<Sweep> {
-    const { map, clock, random } = this.#parts;
+    const { map, clock, random } = this.#deps;
     const name = uniqueName(random);
     const beganAt = clock.monotonic();
     const questions = new Map<string, BlobHash[]>();
@@ -172,11 +172,11 @@ export class Sweeps {
       if (!isEnough(done)) return 'open';
       return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isResting(nodeId)) ? 'enough' : 'over';
     };
-    return (await gatherCopies(attempts, judge, this.#parts.clock)).done;
+    return (await gatherCopies(attempts, judge, this.#deps.clock)).done;
   }
 
   #end(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    return this.#parts.changes.add(unneeded, this.#recordAndDelete(sweep, unneeded));
+    return this.#deps.changes.add(unneeded, this.#recordAndDelete(sweep, unneeded));
   }
 
   /**
@@ -184,8 +184,8 @@ export class Sweeps {
    * snapshot brings one back, it is collected or evicted again.
    */
   async #recordAndDelete(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    if (sweep.cause === 'ordered' && this.#parts.map.isCurrent) {
-      await this.#parts.tombstones.record(unneeded, 'deleted').catch(async (error: unknown) => {
+    if (sweep.cause === 'ordered' && this.#deps.map.isCurrent) {
+      await this.#deps.tombstones.record(unneeded, 'deleted').catch(async (error: unknown) => {
         await this.#delete(sweep, []);
         throw error;
       });
@@ -194,7 +194,7 @@ export class Sweeps {
   }
 
   async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    const { map, clock, behind, tombstones } = this.#parts;
+    const { map, clock, behind, tombstones } = this.#deps;
     // After a long pause the replicas may have given up.
     const isLate = clock.monotonic() - beganAt > limits.condemnedMilliseconds / 2;
     const going = isLate || !map.isCurrent ? [] : unneeded;
@@ -240,7 +240,7 @@ export class Sweeps {
 
   /** Whether the blob can be deleted when these nodes take part. What nobody has ordered may come back, and goes another time. */
   #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
-    const { placement, withOldBlobs } = this.#parts.map;
+    const { placement, withOldBlobs } = this.#deps.map;
     return canDelete({ placement, withOldBlobs: cause === 'ordered' ? withOldBlobs : [] }, blob, takesPart);
   }
 }

@@ -12,7 +12,7 @@ import { readersOf } from '../quorum/replica-set.js';
 import type { NodeNotes } from './node-key-records.js';
 import type { OwnNodeNotes } from './replica-key-records.js';
 
-export interface GroupNotesParts {
+export interface GroupNotesDeps {
   readonly map: ClusterMap;
   readonly own: OwnNodeNotes;
   readonly nodes: NodeStores<NodeNotes>;
@@ -21,15 +21,15 @@ export interface GroupNotesParts {
 }
 
 export class GroupNotes {
-  readonly #parts: GroupNotesParts;
+  readonly #deps: GroupNotesDeps;
 
-  constructor(parts: GroupNotesParts) {
-    this.#parts = parts;
+  constructor(deps: GroupNotesDeps) {
+    this.#deps = deps;
   }
 
   /** Fetches from each of the nodes what this one lacks of the group. */
   async fill(group: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
-    const { nodes, own } = this.#parts;
+    const { nodes, own } = this.#deps;
     for (const nodeId of nodeIds) {
       const list = (after: BlobHash | undefined) => nodes.ask(nodeId, (notes) => notes.listNotes(after));
       for await (const notes of this.#pages(group, list, signal)) await own.mergeNotes(notes);
@@ -38,13 +38,13 @@ export class GroupNotes {
 
   /** Whether this node has some of the group. */
   async hasOwn(group: number, signal: AbortSignal | undefined): Promise<boolean> {
-    const pages = this.#pages(group, (after) => this.#parts.own.listNotes(after), signal);
+    const pages = this.#pages(group, (after) => this.#deps.own.listNotes(after), signal);
     return (await pages.next()).done !== true;
   }
 
   /** Leaves to the others what this node has of the group, which it then has no more. */
   async leave(group: number, signal: AbortSignal | undefined): Promise<void> {
-    const { replicated, own } = this.#parts;
+    const { replicated, own } = this.#deps;
     for await (const notes of this.#pages(group, (after) => own.listNotes(after), signal)) {
       await replicated.write(notes);
       await own.delete(notes.map(({ key }) => key));
@@ -53,11 +53,11 @@ export class GroupNotes {
 
   /** Those of the whole cluster, in order of their keys, from behind `after`; none mean the end. */
   async list(after: BlobHash | undefined): Promise<readonly Note[]> {
-    const { nodes, map } = this.#parts;
+    const { nodes, map } = this.#deps;
     const { placement } = map;
     const first = after === undefined ? 0 : groupOf(placement, after);
     for (let group = first; group < placement.groups.length; group++) {
-      const readers = readersOf(this.#parts, group);
+      const readers = readersOf(this.#deps, group);
       if (readers.length === 0) continue;
       const list = (from: BlobHash | undefined) =>
         firstToSucceed(readers.map((nodeId) => () => nodes.ask(nodeId, (notes) => notes.listNotes(from))));
@@ -74,7 +74,7 @@ export class GroupNotes {
     signal: AbortSignal | undefined,
     from?: BlobHash,
   ): AsyncGenerator<Note[], undefined> {
-    const { placement } = this.#parts.map;
+    const { placement } = this.#deps.map;
     const end = lastBefore(placement, group + 1)!;
     for (let after = from ?? lastBefore(placement, group); ; ) {
       refuseWhenCanceled(signal);

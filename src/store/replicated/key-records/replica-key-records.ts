@@ -11,7 +11,7 @@ import type { ClusterMap } from '../placement/cluster-map.js';
 import { endBehind, groupOf } from '../placement/placement.js';
 import type { NodeNotes } from './node-key-records.js';
 
-export interface OwnNodeNotesParts {
+export interface OwnNodeNotesDeps {
   readonly notes: OwnNotes;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -23,20 +23,20 @@ export interface OwnNodeNotesParts {
 const nothing = new Uint8Array(0);
 
 export class OwnNodeNotes implements NodeNotes {
-  readonly #parts: OwnNodeNotesParts;
+  readonly #deps: OwnNodeNotesDeps;
   /** Keys of notes that may be dropped, by `hashKey`. Whoever writes one of them takes it out. */
   readonly #unused = new Set<Set<string>>();
 
-  constructor(parts: OwnNodeNotesParts) {
-    this.#parts = parts;
+  constructor(deps: OwnNodeNotesDeps) {
+    this.#deps = deps;
   }
 
   readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#parts.notes.read(keys);
+    return this.#deps.notes.read(keys);
   }
 
   async mergeNotes(notes: readonly Note[]): Promise<void> {
-    const { map, clock, isLater } = this.#parts;
+    const { map, clock, isLater } = this.#deps;
     const { self } = map;
     const keeps = ({ key }: Note) => {
       const { replicas, joining } = map.placement.groups[groupOf(map.placement, key)]!;
@@ -47,14 +47,14 @@ export class OwnNodeNotes implements NodeNotes {
     if (!(await untilTrue(() => notes.every(keeps), onChange, clock, limits.placementLagMilliseconds))) {
       throw new CairnError('conflict', `${self} does not keep these notes: the sender has an old placement`);
     }
-    await this.#parts.notes.write(notes, (known, { key, bytes }) => {
+    await this.#deps.notes.write(notes, (known, { key, bytes }) => {
       for (const unused of this.#unused) unused.delete(hashKey(key));
       return isLater(bytes, known);
     });
   }
 
   async listNotes(after: BlobHash | undefined): Promise<Note[]> {
-    const { notes, map } = this.#parts;
+    const { notes, map } = this.#deps;
     if (notes.count === 0) return [];
     // There may be few among very many blobs, and who asks wants those of one group.
     const end = endBehind(map.placement, after);
@@ -64,7 +64,7 @@ export class OwnNodeNotes implements NodeNotes {
   }
 
   findReferences(blobs: readonly BlobHash[]) {
-    return this.#parts.findReferences(blobs);
+    return this.#deps.findReferences(blobs);
   }
 
   /**
@@ -77,7 +77,7 @@ export class OwnNodeNotes implements NodeNotes {
     try {
       for (const key of await findHeld()) unused.delete(key);
       const stale = notes.filter(({ key }) => unused.has(hashKey(key)));
-      if (stale.length > 0) await this.#parts.notes.drop(stale, (key) => !unused.has(hashKey(key)));
+      if (stale.length > 0) await this.#deps.notes.drop(stale, (key) => !unused.has(hashKey(key)));
     } finally {
       this.#unused.delete(unused);
     }
@@ -85,6 +85,6 @@ export class OwnNodeNotes implements NodeNotes {
 
   /** For notes that others have by now. */
   async delete(keys: readonly BlobHash[]): Promise<void> {
-    await this.#parts.notes.delete(keys);
+    await this.#deps.notes.delete(keys);
   }
 }

@@ -13,12 +13,12 @@ import type { BehindRows } from '../placement/stale-marks.js';
 import { type Copies, type CopyAttempt, gatherCopies } from '../quorum/await-quorum.js';
 import { noteMissed } from '../quorum/mark-stale.js';
 import type { NodeStores } from '../quorum/node-stores.js';
-import { type AskAboutParts, askAbout } from '../quorum/query-replicas.js';
+import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
 import { canHide, enoughWithout, readersOf, wakeSpared, writersOf } from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
 import type { NeedingReference, NodeNotes } from './node-key-records.js';
 
-export interface ReplicatedNotesParts extends AskAboutParts<NodeNotes> {
+export interface ReplicatedNotesDeps extends AskAboutDeps<NodeNotes> {
   readonly map: ClusterMap;
   readonly nodes: NodeStores<NodeNotes>;
   readonly behind: Pick<BehindRows, 'note'>;
@@ -30,11 +30,11 @@ export interface ReplicatedNotesParts extends AskAboutParts<NodeNotes> {
 
 export class ReplicatedNotes implements NoteStore {
   readonly written: NoteStore['written'];
-  readonly #parts: ReplicatedNotesParts;
+  readonly #deps: ReplicatedNotesDeps;
 
-  constructor(parts: ReplicatedNotesParts) {
-    this.#parts = parts;
-    this.written = parts.written;
+  constructor(deps: ReplicatedNotesDeps) {
+    this.#deps = deps;
+    this.written = deps.written;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -47,8 +47,8 @@ export class ReplicatedNotes implements NoteStore {
       if (this.#missesNothing(nearest, group)) believed.add(group);
       return [nearest];
     };
-    const nearest = await askAbout(this.#parts, keys, nearestOf, ask, ({ silent }) =>
-      silent.has(this.#parts.map.self) ? 'open' : 'enough',
+    const nearest = await askAbout(this.#deps, keys, nearestOf, ask, ({ silent }) =>
+      silent.has(this.#deps.map.self) ? 'open' : 'enough',
     );
     const found = nearest.map(({ given }) => given[0]);
     const left = keys.flatMap((key, at) => {
@@ -56,21 +56,21 @@ export class ReplicatedNotes implements NoteStore {
       return isKnown ? [] : [at];
     });
     const others = await askAbout(
-      this.#parts,
+      this.#deps,
       left.map((at) => keys[at]!),
       (group) => this.#readers(group).slice(1),
       ask,
       ({ silent }, i) => {
         const at = left[i]!;
         const isHidden = this.#canHide(keys[at]!, [...nearest[at]!.silent, ...silent]);
-        return isHidden ? 'open' : enoughWithout(this.#parts, silent);
+        return isHidden ? 'open' : enoughWithout(this.#deps, silent);
       },
     );
     for (const [i, { given, silent }] of others.entries()) {
       const at = left[i]!;
       const notes = given.filter((note) => note !== undefined);
       found[at] = notes.reduce<Uint8Array | undefined>(
-        (last, note) => (last === undefined || this.#parts.isLater(note, last) ? note : last),
+        (last, note) => (last === undefined || this.#deps.isLater(note, last) ? note : last),
         undefined,
       );
       if (found[at] === undefined) this.#refuseToGuess(keys[at]!, [...nearest[at]!.silent, ...silent]);
@@ -79,22 +79,22 @@ export class ReplicatedNotes implements NoteStore {
   }
 
   #readers(group: number): string[] {
-    return readersOf(this.#parts, group);
+    return readersOf(this.#deps, group);
   }
 
   #groupOf(key: BlobHash): number {
-    return groupOf(this.#parts.map.placement, key);
+    return groupOf(this.#deps.map.placement, key);
   }
 
   #missesNothing(nodeId: string, group: number): boolean {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     const isReplica = map.placement.groups[group]!.replicas.includes(nodeId);
     return isReplica && map.isCurrent && !map.isBehind(nodeId, group);
   }
 
   /** Whether what was written last could be on these nodes alone. */
   #canHide(key: BlobHash, silent: readonly string[]): boolean {
-    return canHide(this.#parts.map, this.#groupOf(key), silent);
+    return canHide(this.#deps.map, this.#groupOf(key), silent);
   }
 
   /** Fails if a note that nobody has could be on a majority of the nodes that did not answer. */
@@ -108,10 +108,10 @@ export class ReplicatedNotes implements NoteStore {
   }
 
   async #write(notes: readonly Note[], isLast: boolean): Promise<void> {
-    const { map, nodes, clock } = this.#parts;
+    const { map, nodes, clock } = this.#deps;
     const batches = new Map<string, Set<Note>>();
     const groups = [...new Set(notes.map(({ key }) => map.placement.groups[this.#groupOf(key)]!))];
-    const writers = new Map(groups.map((group) => [group, writersOf(this.#parts, group, majority(group))]));
+    const writers = new Map(groups.map((group) => [group, writersOf(this.#deps, group, majority(group))]));
     for (const note of notes) {
       for (const nodeId of writers.get(map.placement.groups[this.#groupOf(note.key)]!)!) {
         const batch = batches.get(nodeId);
@@ -128,7 +128,7 @@ export class ReplicatedNotes implements NoteStore {
     const copies = await gatherCopies(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
     const failed = groups.filter((group) => verdictOn(group, majority(group), copies) !== 'enough');
     if (failed.length > 0) {
-      const woken = failed.filter((group) => wakeSpared(this.#parts, group, copies));
+      const woken = failed.filter((group) => wakeSpared(this.#deps, group, copies));
       if (woken.length === 0 || isLast) throw failureOf(copies.failed, undefined);
       return this.#write(notes, true);
     }
@@ -137,7 +137,7 @@ export class ReplicatedNotes implements NoteStore {
       const has = (nodeId: string) => copies.done.has(nodeId) && batches.get(nodeId)!.has(note);
       return { hash: note.key, done: { has } };
     });
-    const areOnMost = await noteMissed(this.#parts, written);
+    const areOnMost = await noteMissed(this.#deps, written);
     const left = notes.filter((_, at) => !areOnMost[at]);
     if (left.length > 0) await this.#write(left, isLast);
   }
@@ -150,7 +150,7 @@ export class ReplicatedNotes implements NoteStore {
   /** Of all nodes. `unavailable` when so many do not answer that a reference could be overlooked. */
   async findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]> {
     if (blobs.length === 0) return [];
-    const { map, nodes, clock } = this.#parts;
+    const { map, nodes, clock } = this.#deps;
     // Neighbours often are the same object.
     const groups = [...new Set(map.placement.groups)];
     // Those who joined with references of their own may be the only ones that have them.

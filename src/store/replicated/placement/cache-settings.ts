@@ -16,7 +16,7 @@ export function cacheCapabilities(keepSeconds: number | undefined): readonly str
   return keepSeconds === undefined ? [] : [`${prefix}${keepSeconds}`];
 }
 
-export interface TermsParts {
+export interface TermsDeps {
   readonly self: string;
   readonly keepSeconds: number | undefined;
   readonly nodes: Pick<Nodes, 'list' | 'onChange'>;
@@ -29,7 +29,7 @@ export interface TermsParts {
  * `failed_precondition` when a server is alive that has other terms than this one. Servers that were all stopped together may still
  * count as online, with the terms that they had: they are waited for.
  */
-export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: TermsParts): Promise<void> {
+export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: TermsDeps): Promise<void> {
   const [own] = cacheCapabilities(keepSeconds);
   const others = () => nodes.list().filter((node) => node.nodeId !== self && node.isOnline && termsOf(node) !== own);
   while (others().length > 0) {

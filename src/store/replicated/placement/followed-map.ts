@@ -12,7 +12,7 @@ import { behindPrefix, missedOfKey } from './stale-marks.js';
 /** Before there is a placement no node keeps anything. */
 const noPlacement: Placement = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
 
-export interface FollowedMapParts {
+export interface FollowedMapDeps {
   readonly self: string;
   /** Those under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'revision' | 'isCurrent' | 'onChange'>;
@@ -24,7 +24,7 @@ export interface FollowedMapParts {
 }
 
 export class FollowedMap implements ClusterMap {
-  readonly #parts: FollowedMapParts;
+  readonly #deps: FollowedMapDeps;
   #placement = noPlacement;
   #placementRevision = 0;
   #behind: GroupsByNode = new Map();
@@ -35,17 +35,17 @@ export class FollowedMap implements ClusterMap {
   readonly #listeners = new Set<() => void>();
   readonly #stopFollowing: readonly (() => void)[];
 
-  constructor(parts: FollowedMapParts) {
-    this.#parts = parts;
+  constructor(deps: FollowedMapDeps) {
+    this.#deps = deps;
     const changed = () => {
       this.#isStale = true;
       for (const listener of this.#listeners) listener();
     };
-    this.#stopFollowing = [parts.rows.onChange(changed), parts.nodes.onChange(changed)];
+    this.#stopFollowing = [deps.rows.onChange(changed), deps.nodes.onChange(changed)];
   }
 
   get self(): string {
-    return this.#parts.self;
+    return this.#deps.self;
   }
 
   get placement(): Placement {
@@ -54,7 +54,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   get revision(): number {
-    return this.#parts.rows.revision;
+    return this.#deps.rows.revision;
   }
 
   get placementRevision(): number {
@@ -63,7 +63,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   get isCurrent(): boolean {
-    return this.#parts.rows.isCurrent;
+    return this.#deps.rows.isCurrent;
   }
 
   /** What nodes have reported, and the placement does not show yet. */
@@ -73,17 +73,17 @@ export class FollowedMap implements ClusterMap {
   }
 
   isUp(nodeId: string): boolean {
-    return nodeId === this.self || this.#parts.nodes.find(nodeId)?.isOnline === true;
+    return nodeId === this.self || this.#deps.nodes.find(nodeId)?.isOnline === true;
   }
 
   takesWrites(nodeId: string): boolean {
-    return this.isUp(nodeId) && this.#parts.nodes.find(nodeId)?.state !== 'maintenance';
+    return this.isUp(nodeId) && this.#deps.nodes.find(nodeId)?.state !== 'maintenance';
   }
 
   absenceOf(nodeId: string): ReturnType<ClusterMap['absenceOf']> {
     if (this.takesWrites(nodeId)) return undefined;
     if (this.isUp(nodeId)) return 'in maintenance';
-    return this.#parts.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
+    return this.#deps.nodes.find(nodeId) === undefined ? 'gone' : 'offline';
   }
 
   isBehind(nodeId: string, group: number): boolean {
@@ -97,19 +97,19 @@ export class FollowedMap implements ClusterMap {
   }
 
   get withOldBlobs(): readonly string[] {
-    const nodes = this.#parts.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
+    const nodes = this.#deps.nodes.list().filter(({ capabilities }) => capabilities.includes(holdsBlobs));
     return nodes.map(({ nodeId }) => nodeId);
   }
 
   get recordsDeletions(): boolean {
-    return this.#parts.nodes
+    return this.#deps.nodes
       .list()
       .every(({ capabilities }) => !capabilities.includes(sweepsParts) || capabilities.includes(writesTombstones));
   }
 
   distance(nodeId: string): number {
     if (nodeId === this.self) return 0;
-    const { nodes } = this.#parts;
+    const { nodes } = this.#deps;
     const zone = nodes.find(this.self)?.zone;
     return zone !== undefined && zone !== '' && zone === nodes.find(nodeId)?.zone ? 1 : 2;
   }
@@ -126,7 +126,7 @@ export class FollowedMap implements ClusterMap {
   #read(): void {
     if (!this.#isStale) return;
     this.#isStale = false;
-    const { rows } = this.#parts;
+    const { rows } = this.#deps;
     const row = rows.get(placementKey);
     if (row !== undefined && row.revision !== this.#placementRevision) {
       this.#placement = decodePlacement(row.value);

@@ -24,7 +24,7 @@ export interface PlacementState {
   readonly holders: readonly string[];
 }
 
-export interface PlacementKeeperParts {
+export interface PlacementKeeperDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Undefined while there is nothing to go by, or it is another node's turn. */
@@ -38,14 +38,14 @@ export interface PlacementKeeperParts {
 }
 
 export class PlacementKeeper {
-  readonly #parts: PlacementKeeperParts;
+  readonly #deps: PlacementKeeperDeps;
   #cancel = () => {};
   #working: Promise<void> | undefined;
   #isInTrouble = false;
   #isClosed = false;
 
-  constructor(parts: PlacementKeeperParts) {
-    this.#parts = parts;
+  constructor(deps: PlacementKeeperDeps) {
+    this.#deps = deps;
   }
 
   /** To be called after every change, and now and then. */
@@ -58,7 +58,7 @@ export class PlacementKeeper {
         return isChanged;
       })
       .catch((error: unknown) => {
-        if (!this.#isInTrouble) this.#parts.onFailed(error);
+        if (!this.#isInTrouble) this.#deps.onFailed(error);
         this.#isInTrouble = true;
         return false;
       })
@@ -66,7 +66,7 @@ export class PlacementKeeper {
         this.#working = undefined;
         // The rows that follow from this change are seen a little later.
         if (!this.#isClosed) {
-          this.#cancel = this.#parts.clock.after(
+          this.#cancel = this.#deps.clock.after(
             isChanged ? limits.placementStepMilliseconds : limits.placementLookMilliseconds,
             () => this.look(),
           );
@@ -82,11 +82,11 @@ export class PlacementKeeper {
 
   /** Returns whether the placement was changed. */
   async #step(): Promise<boolean> {
-    const { kv, state, compare } = this.#parts;
+    const { kv, state, compare } = this.#deps;
     const now = state();
     if (now === undefined) return false;
     const { row, aims, holders } = now;
-    if (row === undefined) await this.#parts.beginsPlacing();
+    if (row === undefined) await this.#deps.beginsPlacing();
     // A node that has missed something since it has filled a group fills it once more. The others do not wait for that.
     const isDue = ({ nodeId, group, outcome }: MoveReport) => outcome !== 'filled' || !aims.isBehind(nodeId, group);
     const reports = now.reports.filter(isDue).slice(0, limits.moveReportsAtOnceCountMax);

@@ -21,7 +21,7 @@ export interface Missed {
   readonly group: number;
 }
 
-export interface BehindRowsParts {
+export interface BehindRowsDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -41,7 +41,7 @@ export class BehindRows {
   #next: Promise<void> | undefined;
   #writing: Promise<void> = Promise.resolve();
 
-  constructor({ kv, map, clock }: BehindRowsParts) {
+  constructor({ kv, map, clock }: BehindRowsDeps) {
     this.#kv = kv;
     this.#map = map;
     this.#clock = clock;

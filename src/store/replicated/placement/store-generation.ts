@@ -29,7 +29,7 @@ export interface GenerationFile {
   write(record: GenerationRecord): Promise<void>;
 }
 
-export interface StoreGenerationParts {
+export interface StoreGenerationDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly clock: Pick<Clock, 'after'>;
   readonly file: GenerationFile;
@@ -54,7 +54,7 @@ const prefix = 'retain/generations/';
 export class StoreGeneration {
   /** Whether the store may lack recent changes without its counter showing it. */
   readonly needsComparison: boolean;
-  readonly #parts: StoreGenerationParts;
+  readonly #deps: StoreGenerationDeps;
   readonly #key: Uint8Array;
   readonly #stopping = new AbortController();
   #generation: number;
@@ -64,9 +64,9 @@ export class StoreGeneration {
   #running: Promise<void> | undefined;
   #writing: Promise<void> = Promise.resolve();
 
-  private constructor(parts: StoreGenerationParts, found: GenerationRecord | undefined, remembered: number) {
-    this.#parts = parts;
-    this.#key = textKey(prefix + parts.nodeId);
+  private constructor(deps: StoreGenerationDeps, found: GenerationRecord | undefined, remembered: number) {
+    this.#deps = deps;
+    this.#key = textKey(prefix + deps.nodeId);
     this.#generation = found?.generation ?? 0;
     this.#isReplica = found?.isReplica ?? false;
     // A higher counter means that the metadata has gone back, and with it the rows that mark replicas as stale.
@@ -74,10 +74,10 @@ export class StoreGeneration {
   }
 
   /** To be called after `noteStore`, and before others can ask the node for blobs. Fails as the metadata does, but not on a full disk. */
-  static async open(parts: StoreGenerationParts): Promise<StoreGeneration> {
-    const [record, row] = await Promise.all([parts.file.read(), parts.kv.get(textKey(prefix + parts.nodeId))]);
-    const found = record?.clusterId === parts.clusterId ? record : undefined;
-    const generation = new StoreGeneration(parts, found, rememberedIn(row, parts.storeId));
+  static async open(deps: StoreGenerationDeps): Promise<StoreGeneration> {
+    const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(prefix + deps.nodeId))]);
+    const found = record?.clusterId === deps.clusterId ? record : undefined;
+    const generation = new StoreGeneration(deps, found, rememberedIn(row, deps.storeId));
     await generation.#check(row);
     await generation.#attempt(() => generation.#increment(row, false));
     return generation;
@@ -100,7 +100,7 @@ export class StoreGeneration {
     const done = new AbortController();
     const closing = this.#running.then(() => this.#attempt(() => this.#step(true, isClean)));
     void closing.then(() => done.abort());
-    await sleep(this.#parts.clock, limits.generationCloseMillisecondsMax, done.signal);
+    await sleep(this.#deps.clock, limits.generationCloseMillisecondsMax, done.signal);
     this.#isClosed = true;
     await this.#writing.catch(() => {});
   }
@@ -115,19 +115,19 @@ export class StoreGeneration {
       this.#isReplica ||= isNewReplica;
       await this.#attempt(() => this.#step(count !== counted || isNewReplica || this.#isInTrouble, false));
       counted = count;
-      await sleep(this.#parts.clock, limits.generationMilliseconds, signal);
+      await sleep(this.#deps.clock, limits.generationMilliseconds, signal);
     }
   }
 
   /** Checks an idle store, too: a VM can be restored together with its memory. */
   async #step(hasChanged: boolean, isClean: boolean): Promise<void> {
-    const row = await this.#parts.kv.get(this.#key);
+    const row = await this.#deps.kv.get(this.#key);
     if ((await this.#check(row)) || hasChanged) await this.#increment(row, isClean);
   }
 
   /** Returns whether the store had gone back. */
   async #check(row: KeyValue | undefined): Promise<boolean> {
-    const { kv, nodeId, storeId, onRolledBack } = this.#parts;
+    const { kv, nodeId, storeId, onRolledBack } = this.#deps;
     const expected = rememberedIn(row, storeId);
     if (this.#generation >= expected) return false;
     await demoteStore(kv, nodeId, `${storeId} at generation ${expected}`);
@@ -137,7 +137,7 @@ export class StoreGeneration {
   }
 
   async #increment(row: KeyValue | undefined, isClean: boolean): Promise<void> {
-    const { kv, file, clusterId, storeId } = this.#parts;
+    const { kv, file, clusterId, storeId } = this.#deps;
     // The data directory may belong to another process by now.
     if (this.#isClosed) return;
     const generation = this.#generation + 1;
@@ -153,7 +153,7 @@ export class StoreGeneration {
       await work();
       this.#isInTrouble = false;
     } catch (error) {
-      if (!this.#isInTrouble && !this.#stopping.signal.aborted) this.#parts.onFailed(error);
+      if (!this.#isInTrouble && !this.#stopping.signal.aborted) this.#deps.onFailed(error);
       this.#isInTrouble = true;
     }
   }

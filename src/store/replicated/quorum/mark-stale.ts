@@ -6,7 +6,7 @@ import { majority } from '../placement/placement.js';
 import type { BehindRows } from '../placement/stale-marks.js';
 import { groupAt, missedBy } from './replica-set.js';
 
-export interface NoteMissedParts {
+export interface NoteMissedDeps {
   readonly map: Pick<ClusterMap, 'placement'>;
   readonly behind: Pick<BehindRows, 'note'>;
 }
@@ -20,7 +20,7 @@ export interface Written {
 /**
  * Answers which of these may be said to be stored. Those may not that other nodes keep by now, most of which have yet to get them.
  */
-export async function noteMissed({ map, behind }: NoteMissedParts, written: readonly Written[]): Promise<boolean[]> {
+export async function noteMissed({ map, behind }: NoteMissedDeps, written: readonly Written[]): Promise<boolean[]> {
   let areOnMost: boolean[] = [];
   await behind.note(() => {
     areOnMost = written.map(({ hash, done }) => {

@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 
-export interface NodeStoresParts<Store> {
+export interface NodeStoresDeps<Store> {
   /** The store of a node, as often as it is asked for. Its calls fail with `unavailable` or `timeout` when the node does not answer. */
   of(nodeId: string): Store;
   readonly clock: Pick<Clock, 'monotonic'>;
@@ -25,29 +25,29 @@ interface Rest {
 }
 
 export class NodeStores<Store = BlobStore> {
-  readonly #parts: NodeStoresParts<Store>;
+  readonly #deps: NodeStoresDeps<Store>;
   readonly #resting = new Map<string, Rest>();
   readonly #answeredAt = new Map<string, number>();
 
-  constructor(parts: NodeStoresParts<Store>) {
-    this.#parts = parts;
+  constructor(deps: NodeStoresDeps<Store>) {
+    this.#deps = deps;
   }
 
   isResting(nodeId: string): boolean {
     const rest = this.#resting.get(nodeId);
-    return rest !== undefined && rest.until > this.#parts.clock.monotonic();
+    return rest !== undefined && rest.until > this.#deps.clock.monotonic();
   }
 
   /** `signal` ends the question. If it does so with `tooSlow`, and the node has answered nothing else meanwhile, it hangs. */
   async ask<T>(nodeId: string, question: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
-    const { clock } = this.#parts;
+    const { clock } = this.#deps;
     const askedAt = clock.monotonic();
     const rest = this.#resting.get(nodeId);
     if (rest !== undefined && rest.until <= askedAt) {
       this.#resting.set(nodeId, { ...rest, until: askedAt + rest.milliseconds });
     }
     try {
-      const answer = await question(this.#parts.of(nodeId));
+      const answer = await question(this.#deps.of(nodeId));
       this.#answeredAt.set(nodeId, clock.monotonic());
       this.#resting.delete(nodeId);
       return answer;
@@ -61,14 +61,14 @@ export class NodeStores<Store = BlobStore> {
   /** To be called when a node is needed that may be back. Its next failure counts as one more. */
   wake(nodeId: string): void {
     const rest = this.#resting.get(nodeId);
-    if (rest !== undefined) this.#resting.set(nodeId, { ...rest, until: this.#parts.clock.monotonic() });
+    if (rest !== undefined) this.#resting.set(nodeId, { ...rest, until: this.#deps.clock.monotonic() });
   }
 
   #rest(nodeId: string, askedAt: number): void {
     const before = this.#resting.get(nodeId);
     // Calls that were under way together fail together, and count as one failure.
     if (before !== undefined && askedAt <= before.begunAt) return;
-    const begunAt = this.#parts.clock.monotonic();
+    const begunAt = this.#deps.clock.monotonic();
     const { first, most } = limits.nodeRestMilliseconds;
     const milliseconds = Math.min(Math.max(2 * (before?.milliseconds ?? 0), first), most);
     this.#resting.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });

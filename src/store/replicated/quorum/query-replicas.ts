@@ -10,7 +10,7 @@ import { groupOf } from '../placement/placement.js';
 import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from './await-quorum.js';
 import { isSilence, type NodeStores } from './node-stores.js';
 
-export interface AskAboutParts<Store = BlobStore> {
+export interface AskAboutDeps<Store = BlobStore> {
   readonly map: Pick<ClusterMap, 'placement'>;
   readonly nodes: Pick<NodeStores<Store>, 'ask'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -30,7 +30,7 @@ export interface Answers<T> {
  * so far are enough. Once they are for all blobs, a node that hangs is waited for no longer than a slow one deserves.
  */
 export async function askAbout<T, Store = BlobStore>(
-  { map, nodes, clock }: AskAboutParts<Store>,
+  { map, nodes, clock }: AskAboutDeps<Store>,
   hashes: readonly BlobHash[],
   nodesOf: (group: number) => readonly string[],
   ask: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,

@@ -8,12 +8,12 @@ import type { Copies, Verdict } from './await-quorum.js';
 import type { NodeStores } from './node-stores.js';
 import { tooFew } from './write-outcome.js';
 
-interface ChooseNodesParts {
+interface ChooseNodesDeps {
   readonly map: ClusterMap;
   readonly nodes: Pick<NodeStores, 'isResting' | 'wake'>;
 }
 
-export interface GroupNodesParts extends ChooseNodesParts {
+export interface GroupNodesDeps extends ChooseNodesDeps {
   readonly nodes: NodeStores;
 }
 
@@ -27,7 +27,7 @@ export function groupAt(
 }
 
 /** All nodes that may have blobs of the group, those first that are near and miss nothing. */
-export function readersOf({ map, nodes }: ChooseNodesParts, index: number): string[] {
+export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): string[] {
   const { replicas, joining, leaving } = map.placement.groups[index]!;
   const cost = (nodeId: string) =>
     map.distance(nodeId) +
@@ -68,28 +68,28 @@ export interface ReadingOrder {
   readonly away: readonly string[];
 }
 
-export function readingOrderOf(parts: ChooseNodesParts, index: number): ReadingOrder {
-  const { map } = parts;
+export function readingOrderOf(deps: ChooseNodesDeps, index: number): ReadingOrder {
+  const { map } = deps;
   const { leaving } = map.placement.groups[index]!;
   // What a node has brought along may be nowhere else.
   const isSpared = (nodeId: string) =>
-    isAway(parts, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
-  const readers = readersOf(parts, index);
+    isAway(deps, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
+  const readers = readersOf(deps, index);
   const [nearest, ...others] = readers.filter((nodeId) => !isSpared(nodeId));
   return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSpared) };
 }
 
-function isAway({ map, nodes }: ChooseNodesParts, nodeId: string): boolean {
+function isAway({ map, nodes }: ChooseNodesDeps, nodeId: string): boolean {
   return !map.isUp(nodeId) || nodes.isResting(nodeId);
 }
 
 /** The verdict when enough nodes have answered: the silent ones are waited for unless they are believed to be away. */
-export function enoughWithout(parts: ChooseNodesParts, silent: Iterable<string>): Verdict {
-  return [...silent].every((nodeId) => isAway(parts, nodeId)) ? 'over' : 'enough';
+export function enoughWithout(deps: ChooseNodesDeps, silent: Iterable<string>): Verdict {
+  return [...silent].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
 }
 
 /** The nodes that a write of the group goes to. Fails when they are too few. */
-export function writersOf({ map, nodes }: ChooseNodesParts, group: PlacementGroup, needed: number): string[] {
+export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup, needed: number): string[] {
   refuseWhenCutOff(map);
   const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
   const replicasAmong = (some: readonly string[]) => some.filter((nodeId) => group.replicas.includes(nodeId)).length;
@@ -100,7 +100,7 @@ export function writersOf({ map, nodes }: ChooseNodesParts, group: PlacementGrou
 
 /** Has nodes asked again that were left alone by a write that failed without them. Returns whether there are any. */
 export function wakeSpared(
-  { map, nodes }: ChooseNodesParts,
+  { map, nodes }: ChooseNodesDeps,
   { replicas }: PlacementGroup,
   { done, failed }: Copies<unknown>,
 ): boolean {

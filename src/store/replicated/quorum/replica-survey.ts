@@ -7,7 +7,7 @@ import { majority, type PlacementGroup } from '../placement/placement.js';
 import type { BehindRows } from '../placement/stale-marks.js';
 import type { NodeStores } from './node-stores.js';
 
-export interface ReplicaSurveyParts {
+export interface ReplicaSurveyDeps {
   readonly nodes: Pick<NodeStores, 'ask'>;
   readonly behind: Pick<BehindRows, 'staleSince'>;
 }
@@ -24,7 +24,7 @@ export type ReplicaState = Omit<ReplicaAnswer, 'hasCopy'>;
 
 /** Reads the metadata, because this node's map may lag. */
 export function readStates(
-  { behind }: Pick<ReplicaSurveyParts, 'behind'>,
+  { behind }: Pick<ReplicaSurveyDeps, 'behind'>,
   group: number,
   nodeIds: readonly string[],
 ): Promise<ReplicaState[]> {
@@ -39,7 +39,7 @@ export function isCurrent({ staleSince }: ReplicaState): boolean {
 
 /** Fails as the node does. */
 export async function askReplica(
-  { nodes }: Pick<ReplicaSurveyParts, 'nodes'>,
+  { nodes }: Pick<ReplicaSurveyDeps, 'nodes'>,
   replica: ReplicaState,
   hash: BlobHash,
 ): Promise<ReplicaAnswer> {

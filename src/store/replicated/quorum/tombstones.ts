@@ -20,7 +20,7 @@ import { isSilence } from './node-stores.js';
 /** `deleted` by a user, or `collected` by garbage collection or eviction. */
 export type TombstoneKind = 'deleted' | 'collected';
 
-export interface TombstonesParts {
+export interface TombstonesDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'recordsDeletions'>;
   readonly random: Random;
@@ -30,10 +30,10 @@ export interface TombstonesParts {
 const prefix = 'retain/tombstones/';
 
 export class Tombstones {
-  readonly #parts: TombstonesParts;
+  readonly #deps: TombstonesDeps;
 
-  constructor(parts: TombstonesParts) {
-    this.#parts = parts;
+  constructor(deps: TombstonesDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -41,7 +41,7 @@ export class Tombstones {
    * after that node was marked as stale: see `weighTombstone`.
    */
   async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
-    const { kv, random } = this.#parts;
+    const { kv, random } = this.#deps;
     const value = textKey(kind);
     const distinct = [...new Map(blobs.map((blob) => [hashKey(blob), blob])).values()];
     await Promise.all(
@@ -66,7 +66,7 @@ export class Tombstones {
    * without one, so all are returned, as if they had been deleted just now.
    */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
-    const { kv, map } = this.#parts;
+    const { kv, map } = this.#deps;
     if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
     const places = new Places(limits.tombstonesReadAtOnceCountMax);
     const pages = await Promise.all(blobs.map((blob) => places.run(() => kv.range({ start: keyOf(blob) }))));
@@ -75,7 +75,7 @@ export class Tombstones {
 
   /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     const group = groupOf(map.placement, blob);
     const { replicas, joining, leaving } = map.placement.groups[group]!;
     const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isBehind(nodeId, group));
@@ -83,7 +83,7 @@ export class Tombstones {
   }
 
   async #prune(shard: string, kind: TombstoneKind, countMax: number): Promise<void> {
-    const { kv } = this.#parts;
+    const { kv } = this.#deps;
     const rows: KeyValue[] = [];
     for (let more = true; more; ) {
       const page = await kv.range(prefixRange(textKey(prefix + shard)), { after: rows.at(-1)?.key });

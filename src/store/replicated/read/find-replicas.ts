@@ -14,38 +14,38 @@ import { type Answers, askAbout } from '../quorum/query-replicas.js';
 import {
   canHide,
   enoughWithout,
-  type GroupNodesParts,
+  type GroupNodesDeps,
   groupAt,
   type HidingPlaces,
   missedBy,
   type ReadingOrder,
   readingOrderOf,
 } from '../quorum/replica-set.js';
-import { findDeleted, isStaleCopy, type StaleCopiesParts } from './hide-deleted.js';
+import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.js';
 
-export interface FindCopiesParts extends GroupNodesParts {
+export interface FindCopiesDeps extends GroupNodesDeps {
   readonly behind: Pick<BehindRows, 'note'>;
   readonly clock: Clock;
 }
 
 /** For readers. `unavailable` when nodes that may have one of the blobs do not answer. */
 export async function findAnywhere(
-  parts: FindCopiesParts & StaleCopiesParts,
+  deps: FindCopiesDeps & StaleCopiesDeps,
   hashes: readonly BlobHash[],
 ): Promise<(BlobStat | undefined)[]> {
-  const { placement, self } = parts.map;
+  const { placement, self } = deps.map;
   const map = {
     placement,
-    isBehind: (nodeId: string, group: number) => parts.map.isBehind(nodeId, group),
+    isBehind: (nodeId: string, group: number) => deps.map.isBehind(nodeId, group),
     get withOldBlobs() {
-      return parts.map.withOldBlobs;
+      return deps.map.withOldBlobs;
     },
   };
   // Who is away may change meanwhile.
   const orders = new Map<number, ReadingOrder>();
   for (const hash of hashes) {
     const group = groupOf(placement, hash);
-    if (!orders.has(group)) orders.set(group, readingOrderOf(parts, group));
+    if (!orders.has(group)) orders.set(group, readingOrderOf(deps, group));
   }
   const awayOf = (index: number) => orders.get(groupOf(placement, hashes[index]!))!.away;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
@@ -60,7 +60,7 @@ export async function findAnywhere(
     const asked = [...left.keys()].filter((index) => round !== 'away' || mayBeHidden(index, awayOf(index)));
     if (asked.length === 0) break;
     const answers = await askAbout(
-      { ...parts, map },
+      { ...deps, map },
       asked.map((index) => hashes[index]!),
       (group) => orders.get(group)![round],
       (store, some) => store.stat(some),
@@ -74,7 +74,7 @@ export async function findAnywhere(
       const { given, silent } = answer;
       const index = asked[at]!;
       const hash = hashes[index]!;
-      const isTrusted = (nodeId: string, i: number) => given[i] !== undefined && !isStaleCopy(parts, { hash, nodeId });
+      const isTrusted = (nodeId: string, i: number) => given[i] !== undefined && !isStaleCopy(deps, { hash, nodeId });
       stats[index] = given.find((stat) => stat !== undefined);
       if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...silent]);
       else left.delete(index);
@@ -83,7 +83,7 @@ export async function findAnywhere(
   }
   for (const [index, silent] of left) refuseToGuess(map, hashes[index]!, silent);
   if (onStaleNodes.length === 0) return stats;
-  const deleted = await findDeleted(parts, onStaleNodes);
+  const deleted = await findDeleted(deps, onStaleNodes);
   return stats.map((stat, index) => (deleted.has(hashKey(hashes[index]!)) ? undefined : stat));
 }
 
@@ -92,24 +92,24 @@ export async function findAnywhere(
  * cut off, before it could do so. An unanswered question costs an upload too many, and never a blob that somebody relies on.
  */
 export async function findOnMost(
-  parts: FindCopiesParts,
+  deps: FindCopiesDeps,
   hashes: readonly BlobHash[],
   { copiesMin, ...options }: StatOptions,
 ): Promise<(BlobStat | undefined)[]> {
-  const { map } = parts;
+  const { map } = deps;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
   const ask = (store: BlobStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
   // What this node lacks although it missed nothing is on no majority.
   const isKnownHere = (group: number) =>
     map.placement.groups[group]!.replicas.includes(map.self) && !map.isBehind(map.self, group);
-  const here = await askAbout(parts, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
+  const here = await askAbout(deps, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
   const left = hashes.flatMap((_, index) => (here[index]!.given.length === 0 || here[index]!.given[0] ? [index] : []));
   // By name: this node may have fallen behind since, and then is asked twice.
   const holdersAt = (at: number, answers: Answers<BlobStat | undefined>): ReadonlySet<string> =>
     new Set([...holdersIn(here[left[at]!]!), ...holdersIn(answers)]);
   const groupOfLeft = (at: number) => groupAt(map, hashes[left[at]!]!).group;
   const others = await askAbout(
-    parts,
+    deps,
     left.map((index) => hashes[index]!),
     (group) => {
       const { replicas, joining } = map.placement.groups[group]!;
@@ -122,7 +122,7 @@ export async function findOnMost(
       const needed = copiesNeeded(group, { copiesMin });
       const count = countIn(group, holdersAt(at, answers));
       const isOpen = count < needed && count + countIn(group, answers.silent) >= needed;
-      return isOpen ? 'open' : enoughWithout(parts, answers.silent);
+      return isOpen ? 'open' : enoughWithout(deps, answers.silent);
     },
   );
   const found = others.flatMap((answers, at) => {
@@ -136,7 +136,7 @@ export async function findOnMost(
   const isEmpty = ({ stat }: (typeof found)[number]) => stat?.size === 0;
   const held = found.filter((each) => !isEmpty(each));
   const verdicts = await noteUnlessCutOff(
-    parts,
+    deps,
     held.map(({ index, holders }) => ({ hash: hashes[index]!, done: holders })),
   );
   const reliable = [...found.filter(isEmpty), ...held.filter((_, at) => verdicts[at] === true)];
@@ -144,7 +144,7 @@ export async function findOnMost(
   const moved = held.filter((_, at) => verdicts[at] === 'moved').map(({ index }) => index);
   if (moved.length === 0) return stats;
   const some = moved.map((index) => hashes[index]!);
-  for (const [at, stat] of (await findOnMost(parts, some, { copiesMin, ...options })).entries())
+  for (const [at, stat] of (await findOnMost(deps, some, { copiesMin, ...options })).entries())
     stats[moved[at]!] = stat;
   return stats;
 }
@@ -161,12 +161,12 @@ function countIn({ replicas }: PlacementGroup, nodeIds: ReadonlySet<string>): nu
  * Whether each of these may be relied on: when the metadata cannot be reached, only what nobody has missed. `moved` if other nodes have come
  * to keep it since these were asked.
  */
-async function noteUnlessCutOff(parts: FindCopiesParts, held: readonly Written[]): Promise<(boolean | 'moved')[]> {
-  const { map } = parts;
+async function noteUnlessCutOff(deps: FindCopiesDeps, held: readonly Written[]): Promise<(boolean | 'moved')[]> {
+  const { map } = deps;
   const isEverywhere = ({ hash, done }: Written) => missedBy(map, hash, done, 'write').length === 0;
   try {
     if (!held.every(isEverywhere)) refuseWhenCutOff(map);
-    return (await noteMissed(parts, held)).map((isOnMost) => isOnMost || 'moved');
+    return (await noteMissed(deps, held)).map((isOnMost) => isOnMost || 'moved');
   } catch (error) {
     if (!isSilence(error)) throw error;
     return held.map(isEverywhere);

@@ -10,13 +10,13 @@ import { isSilence } from '../quorum/node-stores.js';
 import {
   askReplica,
   type ReplicaState,
-  type ReplicaSurveyParts,
+  type ReplicaSurveyDeps,
   readStates,
   weighTombstone,
 } from '../quorum/replica-survey.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 
-export interface StaleCopiesParts extends ReplicaSurveyParts {
+export interface StaleCopiesDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isCurrent' | 'isUp' | 'withOldBlobs'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
 }
@@ -27,14 +27,14 @@ interface FoundCopy {
 }
 
 /** Whether the copy may have outlived the deletion of its blob. Asks no other node. */
-export function isStaleCopy({ map }: Pick<StaleCopiesParts, 'map'>, { hash, nodeId }: FoundCopy): boolean {
+export function isStaleCopy({ map }: Pick<StaleCopiesDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
   if (!map.isBehind(nodeId, groupOf(map.placement, hash))) return false;
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
 /** The `hashKey` of each of these blobs that was deleted. None if the metadata cannot be reached: the copies are then served. */
-export async function findDeleted(parts: StaleCopiesParts, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
-  const { map, tombstones } = parts;
+export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
+  const { map, tombstones } = deps;
   const { placement } = map;
   const deleted = new Set<string>();
   if (!map.isCurrent) return deleted;
@@ -44,9 +44,9 @@ export async function findDeleted(parts: StaleCopiesParts, hashes: readonly Blob
     const index = groupOf(placement, hash);
     const group = placement.groups[index]!;
     const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
-    if (!statesOf.has(index)) statesOf.set(index, readStates(parts, index, asked));
+    if (!statesOf.has(index)) statesOf.set(index, readStates(deps, index, asked));
     const states = await statesOf.get(index)!;
-    const answers = await Promise.all(states.map((replica) => askReplica(parts, replica, hash).catch(ifSilent)));
+    const answers = await Promise.all(states.map((replica) => askReplica(deps, replica, hash).catch(ifSilent)));
     const verdict = weighTombstone(group, answers.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
   };

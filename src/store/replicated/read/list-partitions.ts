@@ -9,14 +9,14 @@ import { groupOf, lastBefore } from '../placement/placement.js';
 import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { canHide, type HidingPlaces } from '../quorum/replica-set.js';
 
-export interface ListGroupsParts {
+export interface ListGroupsDeps {
   readonly map: HidingPlaces & Pick<ClusterMap, 'isUp'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
 }
 
 /** `readers` names the nodes that may have blobs of a group, the best first. */
 export async function listGroups(
-  { map, nodes }: ListGroupsParts,
+  { map, nodes }: ListGroupsDeps,
   readers: (group: number) => readonly string[],
   { after, limit, partsOnly, everywhere }: ListOptions,
 ): Promise<Digest[]> {

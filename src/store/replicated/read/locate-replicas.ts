@@ -4,18 +4,18 @@ import type { BlobHash } from '../../../base/digest.js';
 import type { LocatedReplica } from '../../../cluster/cluster.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { groupOf } from '../placement/placement.js';
-import { type AskAboutParts, askAbout } from '../quorum/query-replicas.js';
+import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
 
-export interface LocateReplicasParts extends AskAboutParts {
+export interface LocateReplicasDeps extends AskAboutDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isUp'>;
 }
 
 /** One list for each hash, in order. */
 export async function locateReplicas(
-  parts: LocateReplicasParts,
+  deps: LocateReplicasDeps,
   hashes: readonly BlobHash[],
 ): Promise<LocatedReplica[][]> {
-  const { map } = parts;
+  const { map } = deps;
   const { placement } = map;
   const namedIn = (group: number): Omit<LocatedReplica, 'isPresent'>[] => {
     const { replicas, joining, leaving } = placement.groups[group]!;
@@ -26,7 +26,7 @@ export async function locateReplicas(
     ];
   };
   const answers = await askAbout(
-    { ...parts, map: { placement } },
+    { ...deps, map: { placement } },
     hashes,
     (group) => namedIn(group).flatMap(({ nodeId }) => (map.isUp(nodeId) ? [nodeId] : [])),
     (store, some) => store.stat(some),

@@ -8,31 +8,31 @@ import type { BehindRows } from '../placement/stale-marks.js';
 import { type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
 import type { Hedges } from '../quorum/hedges.js';
 import { isSilence } from '../quorum/node-stores.js';
-import { type GroupNodesParts, groupAt, readingOrderOf } from '../quorum/replica-set.js';
+import { type GroupNodesDeps, groupAt, readingOrderOf } from '../quorum/replica-set.js';
 import { canHideBlob, refuseToGuess } from './find-replicas.js';
-import { findDeleted, isStaleCopy, type StaleCopiesParts } from './hide-deleted.js';
-import { ReplicatedHandle, type ReplicatedHandleParts } from './replicated-handle.js';
+import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.js';
+import { ReplicatedHandle, type ReplicatedHandleDeps } from './replicated-handle.js';
 
-export interface OpenNearestParts extends GroupNodesParts, Pick<StaleCopiesParts, 'tombstones'> {
+export interface OpenNearestDeps extends GroupNodesDeps, Pick<StaleCopiesDeps, 'tombstones'> {
   readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
 }
 
-export async function openNearest(parts: OpenNearestParts, hash: BlobHash): Promise<BlobHandle | undefined> {
-  const { map, nodes, behind, hedges } = parts;
+export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promise<BlobHandle | undefined> {
+  const { map, nodes, behind, hedges } = deps;
   const { index } = groupAt(map, hash);
-  const { nearest, others, away } = readingOrderOf(parts, index);
+  const { nearest, others, away } = readingOrderOf(deps, index);
   const readers = [...nearest, ...others, ...away];
   // A node may catch up while it is asked.
-  const stale = readers.filter((nodeId) => isStaleCopy(parts, { hash, nodeId }));
-  const search = new CopySearch(parts, hash, readers);
+  const stale = readers.filter((nodeId) => isStaleCopy(deps, { hash, nodeId }));
+  const search = new CopySearch(deps, hash, readers);
   await search.lookAt(nearest, () => 'enough');
   await search.lookAt(others);
   if (search.isOpen) await search.lookAt(away);
   const first = search.end();
   if (first === undefined) return undefined;
-  if (stale.includes(first.nodeId) && (await findDeleted(parts, [hash])).size > 0) {
+  if (stale.includes(first.nodeId) && (await findDeleted(deps, [hash])).size > 0) {
     await first.handle.close();
     return undefined;
   }
@@ -51,29 +51,29 @@ export async function openNearest(parts: OpenNearestParts, hash: BlobHash): Prom
 
 /** Looks for a copy that can be read, at some nodes after the others. */
 class CopySearch {
-  readonly #parts: OpenNearestParts;
+  readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
   /** Nodes that have not said that they lack the blob. */
   readonly #silent: Set<string>;
   readonly #failures: unknown[] = [];
-  #found: ReplicatedHandleParts['first'] | undefined;
+  #found: ReplicatedHandleDeps['first'] | undefined;
   #isOver = false;
 
-  constructor(parts: OpenNearestParts, hash: BlobHash, readers: readonly string[]) {
-    this.#parts = parts;
+  constructor(deps: OpenNearestDeps, hash: BlobHash, readers: readonly string[]) {
+    this.#deps = deps;
     this.#hash = hash;
     this.#silent = new Set(readers);
   }
 
   /** Whether there may be a copy on the nodes that are left. */
   get isOpen(): boolean {
-    return this.#found === undefined && canHideBlob(this.#parts.map, this.#hash, [...this.#silent]);
+    return this.#found === undefined && canHideBlob(this.#deps.map, this.#hash, [...this.#silent]);
   }
 
   /** Resolves when a copy was found, or these nodes have none. Does nothing if there is one already. */
   async lookAt(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
     if (this.#found !== undefined || nodeIds.length === 0) return;
-    const { map, nodes, clock } = this.#parts;
+    const { map, nodes, clock } = this.#deps;
     if (nodeIds[0] === map.self && nodeIds.length === 1) {
       await nodes.ask(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
       return;
@@ -104,11 +104,11 @@ class CopySearch {
   }
 
   /** The copy that was found. Without one, fails as the nodes did, or if too many of them are silent. */
-  end(): ReplicatedHandleParts['first'] | undefined {
+  end(): ReplicatedHandleDeps['first'] | undefined {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;
     if (this.#failures.length > 0) throw this.#failures[0];
-    refuseToGuess(this.#parts.map, this.#hash, [...this.#silent]);
+    refuseToGuess(this.#deps.map, this.#hash, [...this.#silent]);
     return undefined;
   }
 }

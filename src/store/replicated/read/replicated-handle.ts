@@ -8,7 +8,7 @@ import type { ByteRange } from '../../../base/range.js';
 import { firstToSucceed } from '../quorum/first-to-succeed.js';
 import type { Hedges } from '../quorum/hedges.js';
 
-export interface ReplicatedHandleParts {
+export interface ReplicatedHandleDeps {
   readonly self: string;
   /** Where the blob was found, and its open handle there. */
   readonly first: { readonly nodeId: string; readonly handle: BlobHandle };
@@ -22,7 +22,7 @@ export interface ReplicatedHandleParts {
 
 export class ReplicatedHandle implements BlobHandle {
   readonly digest: Digest;
-  readonly #parts: ReplicatedHandleParts;
+  readonly #deps: ReplicatedHandleDeps;
   readonly #handles = new Map<string, Promise<BlobHandle | undefined>>();
   /** Those that a read has failed on. Others may still be reading. */
   readonly #spent: Promise<BlobHandle | undefined>[] = [];
@@ -30,22 +30,22 @@ export class ReplicatedHandle implements BlobHandle {
   #nodes: readonly string[];
   #isClosed = false;
 
-  constructor(parts: ReplicatedHandleParts) {
-    const { nodeId, handle } = parts.first;
-    this.#parts = parts;
+  constructor(deps: ReplicatedHandleDeps) {
+    const { nodeId, handle } = deps.first;
+    this.#deps = deps;
     this.digest = handle.digest;
     this.#handles.set(nodeId, Promise.resolve(handle));
-    this.#nodes = [nodeId, ...parts.others];
+    this.#nodes = [nodeId, ...deps.others];
   }
 
   get localPath(): string | undefined {
-    const { self, first } = this.#parts;
+    const { self, first } = this.#deps;
     return first.nodeId === self ? first.handle.localPath : undefined;
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     assert(!this.#isClosed, 'a closed handle is not read');
-    const { self, hedges } = this.#parts;
+    const { self, hedges } = this.#deps;
     const isHere = this.#nodes[0] === self;
     const ways = this.#nodes.map((nodeId, index) => async () => {
       // Two reads at once must not share memory. No other read begins while this node's own is under way.
@@ -58,7 +58,7 @@ export class ReplicatedHandle implements BlobHandle {
   }
 
   async #readAt(nodeId: string, range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array> {
-    const opening = this.#handles.get(nodeId) ?? this.#parts.openAt(nodeId);
+    const opening = this.#handles.get(nodeId) ?? this.#deps.openAt(nodeId);
     this.#handles.set(nodeId, opening);
     try {
       const handle = await opening;
@@ -68,7 +68,7 @@ export class ReplicatedHandle implements BlobHandle {
       // A later read may find the node well again.
       if (this.#handles.get(nodeId) === opening) this.#handles.delete(nodeId);
       this.#spent.push(opening);
-      if (errorCode(error) === 'corrupt') this.#parts.onLost(nodeId);
+      if (errorCode(error) === 'corrupt') this.#deps.onLost(nodeId);
       throw error;
     }
   }

@@ -18,9 +18,9 @@ import type { BehindRows } from '../placement/stale-marks.js';
 import { isCurrent, readStates } from '../quorum/replica-survey.js';
 import type { OwnStore, Recording } from '../replica/local-replica.js';
 import { compareGroup, type HeldBlob } from './compare-partition.js';
-import { type CopyBlobsParts, copyBlobs } from './copy-blobs.js';
-import { findGone, type GoneBlobs, type GoneBlobsParts } from './deleted-blobs.js';
-import { type SendBlobsParts, sendBlobs } from './send-blobs.js';
+import { type CopyBlobsDeps, copyBlobs } from './copy-blobs.js';
+import { findGone, type GoneBlobs, type GoneBlobsDeps } from './deleted-blobs.js';
+import { type SendBlobsDeps, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
   /** Blobs that were looked at. */
@@ -33,9 +33,9 @@ export interface MoveProgress {
 
 export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes: 0, deleted: 0 };
 
-export interface MoveParts extends CopyBlobsParts, SendBlobsParts, GoneBlobsParts {
+export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, GoneBlobsDeps {
   readonly map: ClusterMap;
-  readonly nodes: CopyBlobsParts['nodes'];
+  readonly nodes: CopyBlobsDeps['nodes'];
   readonly own: OwnStore;
   readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
   readonly notes: Pick<GroupNotes, 'fill' | 'leave' | 'hasOwn'>;
@@ -50,11 +50,11 @@ export interface MoveParts extends CopyBlobsParts, SendBlobsParts, GoneBlobsPart
  * node has missed something meanwhile, and has to begin again. `unavailable` when a node that is needed does not answer.
  */
 export async function* fillGroup(
-  parts: MoveParts,
+  deps: MoveDeps,
   group: number,
   signal?: AbortSignal,
 ): AsyncGenerator<MoveProgress, number | undefined> {
-  const { map, own, behind, random } = parts;
+  const { map, own, behind, random } = deps;
   const { self } = map;
   const isJoining = map.placement.groups[group]!.joining.includes(self);
   // Also a node that joins must hear of what it misses from now on.
@@ -66,11 +66,11 @@ export async function* fillGroup(
   const recording = own.record(group);
   try {
     // Whoever has not heard yet that this node joins sends it nothing, and does not note that it has missed something.
-    if (isJoining) await unlessCanceled(parts.writesSettled([]), signal);
-    if (witnesses !== undefined && !(await readStates(parts, group, witnesses)).some(isCurrent))
+    if (isJoining) await unlessCanceled(deps.writesSettled([]), signal);
+    if (witnesses !== undefined && !(await readStates(deps, group, witnesses)).some(isCurrent))
       throw tooFewSources(group);
-    const awaited = yield* fetchAndDelete(parts, group, { sources, recording, isPartial, isJoining }, signal);
-    await parts.notes.fill(group, sources, signal);
+    const awaited = yield* fetchAndDelete(deps, group, { sources, recording, isPartial, isJoining }, signal);
+    await deps.notes.fill(group, sources, signal);
     if (awaited !== undefined) throw awaited;
   } finally {
     recording.stop();
@@ -120,44 +120,44 @@ interface Fill {
 
 /** Returns the reason if it had to leave blobs undecided. */
 async function* fetchAndDelete(
-  parts: MoveParts,
+  deps: MoveDeps,
   group: number,
   { sources, recording, isPartial, isJoining }: Fill,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<MoveProgress, CairnError | undefined> {
-  const { map, own } = parts;
+  const { map, own } = deps;
   const { self, placement } = map;
   const stores = new Map<string, Pick<BlobStore, 'list'>>([[self, own]]);
   for (const nodeId of sources) {
-    stores.set(nodeId, { list: (options) => parts.nodes.ask(nodeId, (store) => store.list(options)) });
+    stores.set(nodeId, { list: (options) => deps.nodes.ask(nodeId, (store) => store.list(options)) });
   }
   let progress = nothingMoved;
   let awaited: CairnError | undefined;
   for await (const window of compareGroup(placement, group, stores)) {
     refuseWhenCanceled(signal);
-    const found = await unlessCanceled(findGone(parts, group, window, [...stores.keys()]), signal);
+    const found = await unlessCanceled(findGone(deps, group, window, [...stores.keys()]), signal);
     const isGone = ({ digest }: HeldBlob) => found.gone.has(hashKey(digest.hash));
     const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
     awaited ??= [...found.undecided.values()][0];
     const here = window.filter(({ holders }) => holders.includes(self));
-    const kept = await findKept(parts, window, sources);
+    const kept = await findKept(deps, window, sources);
     const copied = await copyBlobs(
       // What a replica lacks is a repair, which no rate limits.
-      isJoining ? parts : { ...parts, pace: async () => {} },
+      isJoining ? deps : { ...deps, pace: async () => {} },
       window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
       { recording, kept },
       signal,
     );
     const staying = here.filter((blob) => !isGone(blob));
     await keepAll(
-      parts,
+      deps,
       staying.filter(({ digest }) => kept.has(hashKey(digest.hash))),
     );
     const gone = here.filter(isGone).map(({ digest }) => digest.hash);
     // A deletion in the cluster says nothing about the blobs that a newcomer has brought.
-    const areBrought = isJoining && parts.hasOldBlobs();
-    if (areBrought) await sendBlobs(parts, [...gone, ...(await findKeptHere(parts, staying, kept))], signal);
-    await replicateAgain(parts, group, { window, found, isJoining, sources }, signal);
+    const areBrought = isJoining && deps.hasOldBlobs();
+    if (areBrought) await sendBlobs(deps, [...gone, ...(await findKeptHere(deps, staying, kept))], signal);
+    await replicateAgain(deps, group, { window, found, isJoining, sources }, signal);
     const mayDrop = !areBrought && (isPartial || map.recordsDeletions);
     const deleted = mayDrop && gone.length > 0 ? await own.drop(gone, recording) : 0;
     progress = {
@@ -178,12 +178,12 @@ interface Compared extends Pick<Fill, 'isJoining' | 'sources'> {
 
 /** Has the other replicas get the blobs that too few of them have. */
 async function replicateAgain(
-  parts: MoveParts,
+  deps: MoveDeps,
   group: number,
   { window, found: { underReplicated }, isJoining, sources }: Compared,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const { map, behind } = parts;
+  const { map, behind } = deps;
   const sent: BlobHash[] = [];
   const lackers = new Set<string>();
   for (const { digest, holders } of underReplicated.size === 0 ? [] : window) {
@@ -198,13 +198,13 @@ async function replicateAgain(
   }
   const { replicas } = map.placement.groups[group]!;
   if (replicas.filter((nodeId) => sources.includes(nodeId)).length >= majority({ replicas })) {
-    await sendBlobs(parts, sent, signal);
+    await sendBlobs(deps, sent, signal);
   }
 }
 
 /** The `hashKey` of each blob that one of these nodes keeps for its own sake. */
 async function findKept(
-  { nodes }: Pick<MoveParts, 'nodes'>,
+  { nodes }: Pick<MoveDeps, 'nodes'>,
   blobs: readonly HeldBlob[],
   nodeIds: readonly string[],
 ): Promise<ReadonlySet<string>> {
@@ -222,7 +222,7 @@ async function findKept(
 
 /** Those that this node keeps for their own sake, and no other does: they would go with what they are parts of. */
 async function findKeptHere(
-  { own }: MoveParts,
+  { own }: MoveDeps,
   blobs: readonly HeldBlob[],
   kept: ReadonlySet<string>,
 ): Promise<BlobHash[]> {
@@ -232,7 +232,7 @@ async function findKeptHere(
 }
 
 /** Stores blobs for their own sake that this node has as parts. */
-async function keepAll({ own }: MoveParts, blobs: readonly HeldBlob[]): Promise<void> {
+async function keepAll({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
   if (blobs.length === 0) return;
   const stats = await own.stat(
     blobs.map(({ digest }) => digest.hash),

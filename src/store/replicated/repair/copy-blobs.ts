@@ -12,7 +12,7 @@ import type { NodeStores } from '../quorum/node-stores.js';
 import type { OwnStore, Recording } from '../replica/local-replica.js';
 import type { HeldBlob } from './compare-partition.js';
 
-export interface CopyBlobsParts {
+export interface CopyBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
   readonly nodes: Pick<NodeStores, 'ask' | 'isResting'>;
   readonly own: Pick<OwnStore, 'writeCopy' | 'writeCopies' | 'delete'>;
@@ -37,7 +37,7 @@ interface Batch {
  * `hashKey` of those that are more than parts.
  */
 export async function copyBlobs(
-  parts: CopyBlobsParts,
+  deps: CopyBlobsDeps,
   blobs: readonly HeldBlob[],
   { recording, kept }: { readonly recording: Recording; readonly kept: ReadonlySet<string> },
   signal: AbortSignal | undefined,
@@ -49,10 +49,10 @@ export async function copyBlobs(
     refuseWhenCanceled(signal);
     if (hasFailed) return [];
     try {
-      const copied = await copyBatch(parts, { ...batch, blobs: batch.blobs.filter(isWanted) }, signal);
+      const copied = await copyBatch(deps, { ...batch, blobs: batch.blobs.filter(isWanted) }, signal);
       // Some may have been deleted everywhere while they were on their way.
       const gone = copied.filter(isDeleted).map(({ hash }) => hash);
-      if (gone.length > 0) await parts.own.delete(gone);
+      if (gone.length > 0) await deps.own.delete(gone);
       return copied;
     } catch (error) {
       hasFailed = true;
@@ -60,16 +60,16 @@ export async function copyBlobs(
     }
   };
   const isPart = (hash: BlobHash) => (kept.has(hashKey(hash)) ? undefined : true);
-  const copying = batchesOf(parts, blobs, isPart).map(async (batch) => {
+  const copying = batchesOf(deps, blobs, isPart).map(async (batch) => {
     // Before it takes a place, so that a throttled move does not keep one from a repair.
-    await unlessCanceled(parts.pace(batch.bytes, signal), signal);
-    return parts.places.run(() => copy(batch));
+    await unlessCanceled(deps.pace(batch.bytes, signal), signal);
+    return deps.places.run(() => copy(batch));
   });
   return (await allDone<Digest[][]>(copying)).flat();
 }
 
 function batchesOf(
-  parts: CopyBlobsParts,
+  deps: CopyBlobsDeps,
   blobs: readonly HeldBlob[],
   isPart: (hash: BlobHash) => true | undefined,
 ): Batch[] {
@@ -78,7 +78,7 @@ function batchesOf(
   const open = new Map<string, Batch>();
   for (const blob of blobs) {
     const { hash, size } = blob.digest;
-    const [nodeId] = holdersOf(parts, blob);
+    const [nodeId] = holdersOf(deps, blob);
     const part = isPart(hash);
     const isSmall = size <= limits.packedBlobBytesMax;
     const name = `${part} ${nodeId}`;
@@ -96,24 +96,24 @@ function batchesOf(
 }
 
 /** The nearest first. A node that did not answer lately comes last. */
-function holdersOf({ map, nodes }: CopyBlobsParts, { holders }: HeldBlob): string[] {
+function holdersOf({ map, nodes }: CopyBlobsDeps, { holders }: HeldBlob): string[] {
   const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
   return [...holders].sort((a, b) => cost(a) - cost(b));
 }
 
-async function copyBatch(parts: CopyBlobsParts, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
+async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
   const { blobs, part } = batch;
-  const copied = blobs.length > 1 ? await copyTogether(parts, batch, signal) : [];
+  const copied = blobs.length > 1 ? await copyTogether(deps, batch, signal) : [];
   for (const blob of blobs) {
     if (copied.includes(blob.digest)) continue;
-    if (await copyOne(parts, blob, part, signal)) copied.push(blob.digest);
+    if (await copyOne(deps, blob, part, signal)) copied.push(blob.digest);
   }
   return copied;
 }
 
 /** Returns those that were copied. What has failed is tried one by one, also at other nodes. */
 async function copyTogether(
-  { own, readMany }: CopyBlobsParts,
+  { own, readMany }: CopyBlobsDeps,
   { nodeId, part, blobs }: Batch,
   signal: AbortSignal | undefined,
 ): Promise<Digest[]> {
@@ -129,15 +129,15 @@ async function copyTogether(
 
 /** Returns false if nobody has the blob any more. */
 async function copyOne(
-  parts: CopyBlobsParts,
+  deps: CopyBlobsDeps,
   blob: HeldBlob,
   part: true | undefined,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  const { nodes, own } = parts;
+  const { nodes, own } = deps;
   const { digest } = blob;
   let failure: unknown;
-  for (const nodeId of holdersOf(parts, blob)) {
+  for (const nodeId of holdersOf(deps, blob)) {
     refuseWhenCanceled(signal);
     try {
       const handle = await nodes.ask(nodeId, (store) => store.open(digest.hash));

@@ -10,9 +10,9 @@ import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { groupAt } from '../quorum/replica-set.js';
-import { findDeleted, type StaleCopiesParts } from '../read/hide-deleted.js';
+import { findDeleted, type StaleCopiesDeps } from '../read/hide-deleted.js';
 import type { OwnStore } from '../replica/local-replica.js';
-import { type MendCopiesParts, mendCopies } from './repair-blob.js';
+import { type MendCopiesDeps, mendCopies } from './repair-blob.js';
 
 export interface DamagedCopies {
   readonly damagedCount: number;
@@ -20,9 +20,9 @@ export interface DamagedCopies {
   listDamaged(options: ListOptions): Promise<Digest[]>;
 }
 
-export interface DamageRepairParts extends Pick<StaleCopiesParts, 'nodes' | 'tombstones'> {
+export interface DamageRepairDeps extends Pick<StaleCopiesDeps, 'nodes' | 'tombstones'> {
   readonly map: ClusterMap;
-  readonly behind: MendCopiesParts['behind'] & StaleCopiesParts['behind'];
+  readonly behind: MendCopiesDeps['behind'] & StaleCopiesDeps['behind'];
   readonly own: Pick<OwnStore, 'record' | 'drop'>;
   readonly store: DamagedCopies;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -31,14 +31,14 @@ export interface DamageRepairParts extends Pick<StaleCopiesParts, 'nodes' | 'tom
 }
 
 /** Runs until the signal is raised. Never rejects. */
-export async function repairDamage(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
-  const { map, store, clock, random } = parts;
+export async function repairDamage(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
+  const { map, store, clock, random } = deps;
   let left = { count: 0, failuresCount: 0, retryAt: 0 };
   while (!signal.aborted) {
     const { damagedCount } = store;
     const isDue = damagedCount > left.count || (damagedCount > 0 && clock.monotonic() >= left.retryAt);
     if (isDue && map.isCurrent) {
-      await repairAll(parts, signal).catch((error: unknown) => signal.aborted || parts.onFailed(error));
+      await repairAll(deps, signal).catch((error: unknown) => signal.aborted || deps.onFailed(error));
       const failuresCount = store.damagedCount === 0 ? 0 : left.failuresCount + 1;
       const retryAt = clock.monotonic() + backoff(left.failuresCount, limits.damageRetryMilliseconds, random);
       left = { count: store.damagedCount, failuresCount, retryAt };
@@ -48,22 +48,22 @@ export async function repairDamage(parts: DamageRepairParts, signal: AbortSignal
   }
 }
 
-async function repairAll(parts: DamageRepairParts, signal: AbortSignal): Promise<void> {
+async function repairAll(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
   const limit = limits.comparedAtOnceCountMax;
   for (let after: BlobHash | undefined; ; ) {
-    const damaged = await parts.store.listDamaged({ after, limit });
-    for (const { hash } of damaged) await repairOne(parts, hash, signal);
+    const damaged = await deps.store.listDamaged({ after, limit });
+    for (const { hash } of damaged) await repairOne(deps, hash, signal);
     if (damaged.length < limit) return;
     after = damaged.at(-1)?.hash;
   }
 }
 
-async function repairOne(parts: DamageRepairParts, hash: BlobHash, signal: AbortSignal): Promise<void> {
-  const { map, own } = parts;
+async function repairOne(deps: DamageRepairDeps, hash: BlobHash, signal: AbortSignal): Promise<void> {
+  const { map, own } = deps;
   const recording = own.record(groupAt(map, hash).index);
   try {
-    const isDeleted = map.recordsDeletions && (await findDeleted(parts, [hash])).size > 0;
-    const isWhole = !isDeleted && (await mendCopies(parts, hash, signal)).isWhole;
+    const isDeleted = map.recordsDeletions && (await findDeleted(deps, [hash])).size > 0;
+    const isWhole = !isDeleted && (await mendCopies(deps, hash, signal)).isWhole;
     const { replicas, joining } = groupAt(map, hash).group;
     const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
     if (isDeleted || isHandedOff) await own.drop([hash], recording);

@@ -16,14 +16,14 @@ import {
   askReplica,
   isCurrent,
   lackersMin,
-  type ReplicaSurveyParts,
+  type ReplicaSurveyDeps,
   readStates,
   weighTombstone,
 } from '../quorum/replica-survey.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import type { HeldBlob } from './compare-partition.js';
 
-export interface GoneBlobsParts extends ReplicaSurveyParts {
+export interface GoneBlobsDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isBehind'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
   /** Whether a node that does not answer is likely to come back with its blobs. */
@@ -46,12 +46,12 @@ export interface GoneBlobs {
 
 /** `read` names the nodes whose lists are known. */
 export async function findGone(
-  parts: GoneBlobsParts,
+  deps: GoneBlobsDeps,
   group: number,
   blobs: readonly HeldBlob[],
   read: readonly string[],
 ): Promise<GoneBlobs> {
-  const { map, tombstones, isExpected, writesSettled } = parts;
+  const { map, tombstones, isExpected, writesSettled } = deps;
   const { replicas, leaving } = map.placement.groups[group]!;
   const asked = replicas.filter((nodeId) => read.includes(nodeId));
   const unread = replicas.filter((nodeId) => !read.includes(nodeId));
@@ -72,11 +72,11 @@ export async function findGone(
   for (let at = 0; at < hashes.length; at += limits.batchItemsCountMax) {
     await writesSettled(hashes.slice(at, at + limits.batchItemsCountMax));
   }
-  const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(parts, group, asked)]);
+  const [recorded, states] = await Promise.all([tombstones.find(hashes), readStates(deps, group, asked)]);
   const awaited = unread.find(isExpected);
   const decide = async (hash: BlobHash) => {
     const key = hashKey(hash);
-    const answers = await Promise.all(states.map((replica) => askReplica(parts, replica, hash)));
+    const answers = await Promise.all(states.map((replica) => askReplica(deps, replica, hash)));
     const revision = recorded.get(key);
     const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, answers, revision);
     if (verdict !== 'stored' && verdict !== 'deleted' && awaited !== undefined) {

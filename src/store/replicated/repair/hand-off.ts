@@ -6,25 +6,25 @@ import { hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { majority } from '../placement/placement.js';
-import { type MoveParts, type MoveProgress, nothingMoved } from './backfill.js';
+import { type MoveDeps, type MoveProgress, nothingMoved } from './backfill.js';
 import { compareGroup } from './compare-partition.js';
 import { findGone } from './deleted-blobs.js';
 import { sendBlobs } from './send-blobs.js';
 
 /** Tells from time to time how far it is; at the end this node has nothing of the group. Fails as the other nodes do. */
-export async function* leaveGroup(parts: MoveParts, group: number, signal?: AbortSignal): AsyncGenerator<MoveProgress> {
-  const { map, nodes, own } = parts;
+export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortSignal): AsyncGenerator<MoveProgress> {
+  const { map, nodes, own } = deps;
   const { self, placement } = map;
   const { replicas } = placement.groups[group]!;
   // From now on this node takes nothing new of the group.
   await own.writesSettled(group);
   // What was deleted while this node was away stays deleted. But others lack its blobs from before because they never had them.
-  const hasMissedDeletions = map.isBehind(self, group) && !parts.hasOldBlobs();
+  const hasMissedDeletions = map.isBehind(self, group) && !deps.hasOldBlobs();
   const others = replicas.filter((nodeId) => map.isUp(nodeId));
   if (others.length < majority({ replicas })) {
     throw new CairnError('unavailable', `too few nodes of group ${group} are up to leave it to them`);
   }
-  await parts.notes.leave(group, signal);
+  await deps.notes.leave(group, signal);
   let progress = nothingMoved;
   for await (const window of compareGroup(placement, group, new Map([[self, own]]))) {
     refuseWhenCanceled(signal);
@@ -45,12 +45,12 @@ export async function* leaveGroup(parts: MoveParts, group: number, signal?: Abor
         .map(({ nodeId }) => nodeId),
     }));
     const few = held.filter(({ holders }) => holders.length < majority({ replicas }));
-    const found = hasMissedDeletions ? await unlessCanceled(findGone(parts, group, few, others), signal) : undefined;
+    const found = hasMissedDeletions ? await unlessCanceled(findGone(deps, group, few, others), signal) : undefined;
     const [awaited] = found?.undecided.values() ?? [];
     if (awaited !== undefined) throw awaited;
     const sent = few.map(({ digest }) => digest).filter(({ hash }) => !found?.gone.has(hashKey(hash)));
     await sendBlobs(
-      parts,
+      deps,
       sent.map(({ hash }) => hash),
       signal,
     );

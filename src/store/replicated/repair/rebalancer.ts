@@ -12,10 +12,10 @@ import { textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-reports.js';
 import { groupOf, lastBefore } from '../placement/placement.js';
-import { fillGroup, type MoveParts } from './backfill.js';
+import { fillGroup, type MoveDeps } from './backfill.js';
 import { leaveGroup } from './hand-off.js';
 
-export interface MoverParts extends MoveParts {
+export interface MoverDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Whether the store may lack changes although no row marks it as stale. Each partition is then compared once, as soon as possible. */
   readonly needsComparison?: boolean;
@@ -35,7 +35,7 @@ interface Move {
 type Obstacle = number | 'room';
 
 export class Mover {
-  readonly #parts: MoverParts;
+  readonly #deps: MoverDeps;
   readonly #stopping = new AbortController();
   readonly #underWay = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   /** How often moves have failed for the same reason since one last succeeded. */
@@ -52,25 +52,25 @@ export class Mover {
   #stopFollowing = () => {};
   #checks: Promise<unknown> | undefined;
 
-  constructor(parts: MoverParts) {
-    this.#parts = parts;
+  constructor(deps: MoverDeps) {
+    this.#deps = deps;
     // Everything under way listens to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
 
   start(): void {
-    this.#stopFollowing = this.#parts.map.onChange(() => this.#look());
+    this.#stopFollowing = this.#deps.map.onChange(() => this.#look());
     this.#checks = Promise.all([this.#checkRegularly(), this.#reportStrays()]);
     this.#look();
   }
 
   /** Whether `needsComparison` has left nothing to do. */
   get isCompared(): boolean {
-    return this.#parts.map.placement.groups.every((_, group) => !this.#awaitsComparison(group));
+    return this.#deps.map.placement.groups.every((_, group) => !this.#awaitsComparison(group));
   }
 
   #awaitsComparison(group: number): boolean {
-    const { map, needsComparison = false } = this.#parts;
+    const { map, needsComparison = false } = this.#deps;
     if (!needsComparison) return false;
     const { bits, groups } = map.placement;
     const { replicas } = groups[group]!;
@@ -85,7 +85,7 @@ export class Mover {
   }
 
   #look(): void {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     if (this.#stopping.signal.aborted || !map.isCurrent) return;
     const isShown = (group: number) => (this.#done.get(group) ?? 0) <= map.revision;
     for (const move of this.#due()) {
@@ -109,7 +109,7 @@ export class Mover {
 
   /** If so, looks again when it is no longer. */
   #isWritten(group: number): boolean {
-    const { own } = this.#parts;
+    const { own } = this.#deps;
     if (this.#written.has(group)) return true;
     if (!own.isWritten(group)) return false;
     this.#written.add(group);
@@ -121,7 +121,7 @@ export class Mover {
   }
 
   *#due(): Generator<Move> {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     const { self } = map;
     for (const [group, { replicas, joining, leaving }] of map.placement.groups.entries()) {
       const isBehind = map.isBehind(self, group);
@@ -150,7 +150,7 @@ export class Mover {
       this.#isInTrouble = false;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
-      if (!this.#isInTrouble) this.#parts.onFailed(error);
+      if (!this.#isInTrouble) this.#deps.onFailed(error);
       this.#isInTrouble = true;
       this.#rest(errorCode(error) === 'no_space' ? 'room' : group);
     }
@@ -159,7 +159,7 @@ export class Mover {
   #rest(obstacle: Obstacle): void {
     // Others that were under way have met the same one.
     if (this.#resting.has(obstacle)) return;
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#deps;
     const failures = this.#failures.get(obstacle) ?? 0;
     this.#failures.set(obstacle, failures + 1);
     this.#resting.add(obstacle);
@@ -172,12 +172,12 @@ export class Mover {
 
   /** Until the node has missed nothing while it filled the group. Returns the revision that says so. */
   async #fill(group: number): Promise<number> {
-    const { map } = this.#parts;
+    const { map } = this.#deps;
     const { signal } = this.#stopping;
     for (;;) {
       const { bits, groups } = map.placement;
       const areAllUp = groups[group]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await whole(fillGroup(this.#parts, group, signal));
+      const revision = await whole(fillGroup(this.#deps, group, signal));
       if (areAllUp) this.#compared.add(`${bits}/${group}`);
       if (revision !== undefined) return revision;
       refuseWhenCanceled(signal);
@@ -185,18 +185,18 @@ export class Mover {
   }
 
   async #leave(group: number): Promise<number> {
-    await whole(leaveGroup(this.#parts, group, this.#stopping.signal));
+    await whole(leaveGroup(this.#deps, group, this.#stopping.signal));
     return this.#report(group, 'left');
   }
 
   async #report(group: number, outcome: MoveOutcome): Promise<number> {
-    const key = textKey(movedKey({ nodeId: this.#parts.map.self, group }));
-    return (await this.#parts.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
+    const key = textKey(movedKey({ nodeId: this.#deps.map.self, group }));
+    return (await this.#deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
   }
 
   /** Compares one group after the other, so that each has its turn in `groupCheckMilliseconds`. */
   async #checkRegularly(): Promise<void> {
-    const { map, clock, onFailed } = this.#parts;
+    const { map, clock, onFailed } = this.#deps;
     const { signal } = this.#stopping;
     for (let turn = 1; ; turn++) {
       const pause = limits.groupCheckMilliseconds / map.placement.groups.length;
@@ -215,7 +215,7 @@ export class Mover {
 
   /** Looks for blobs and notes of groups that do not name this node: at the start, and as long as there may be old ones. */
   async #reportStrays(): Promise<void> {
-    const { clock, onFailed, hasOldBlobs } = this.#parts;
+    const { clock, onFailed, hasOldBlobs } = this.#deps;
     const { signal } = this.#stopping;
     for (let isKnown = false; !signal.aborted && (!isKnown || hasOldBlobs()); ) {
       try {
@@ -229,7 +229,7 @@ export class Mover {
   }
 
   async #lookForStrays(): Promise<void> {
-    const { map, onInPlace } = this.#parts;
+    const { map, onInPlace } = this.#deps;
     // Before there is a placement, no node has a place.
     if (map.placement.groups.every(({ replicas }) => replicas.length === 0)) return;
     let isInPlace = true;
@@ -245,7 +245,7 @@ export class Mover {
   }
 
   async #hasSome(group: number): Promise<boolean> {
-    const { map, own, notes } = this.#parts;
+    const { map, own, notes } = this.#deps;
     const [first] = await own.list({ after: lastBefore(map.placement, group), limit: 1 });
     const isBlobThere = first !== undefined && groupOf(map.placement, first.hash) === group;
     return isBlobThere || notes.hasOwn(group, this.#stopping.signal);

@@ -11,15 +11,15 @@ import type { BehindRows } from '../placement/stale-marks.js';
 import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { openCopy } from '../read/open-replica.js';
 
-export interface MendCopiesParts {
+export interface MendCopiesDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
   readonly behind: Pick<BehindRows, 'note'>;
 }
 
 /** A node that cannot be written to is noted as behind, and fetches the blob when it can. */
-export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
-  const { map, nodes, behind } = parts;
+export async function mendCopies(deps: MendCopiesDeps, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
+  const { map, nodes, behind } = deps;
   const group = groupOf(map.placement, hash);
   const { replicas, joining, leaving } = map.placement.groups[group]!;
   const whole: string[] = [];
@@ -44,7 +44,7 @@ export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal:
   const wanting = lacking.filter((nodeId) => !leaving.includes(nodeId));
   const mended: string[] = [];
   for (const nodeId of wanting.filter((each) => map.takesWrites(each))) {
-    if (await copyTo(parts, nodeId, source, hash, signal)) mended.push(nodeId);
+    if (await copyTo(deps, nodeId, source, hash, signal)) mended.push(nodeId);
   }
   const missed = wanting.filter((nodeId) => !mended.includes(nodeId));
   await behind.note(() => missed.map((nodeId) => ({ nodeId, group })));
@@ -52,7 +52,7 @@ export async function mendCopies(parts: MendCopiesParts, hash: BlobHash, signal:
 }
 
 async function copyTo(
-  { nodes }: MendCopiesParts,
+  { nodes }: MendCopiesDeps,
   nodeId: string,
   source: string,
   hash: BlobHash,

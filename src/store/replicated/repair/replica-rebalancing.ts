@@ -10,7 +10,7 @@ import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 import { textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 
-export interface RebalancingCopiesParts {
+export interface RebalancingCopiesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Those under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get'>;
@@ -35,10 +35,10 @@ interface RebalanceRow {
 const rebalanceKey = 'cluster/rebalance';
 
 export class RebalancingCopies implements Rebalancing {
-  readonly #parts: RebalancingCopiesParts;
+  readonly #deps: RebalancingCopiesDeps;
 
-  constructor(parts: RebalancingCopiesParts) {
-    this.#parts = parts;
+  constructor(deps: RebalancingCopiesDeps) {
+    this.#deps = deps;
   }
 
   /** What all nodes together may move in a second; undefined for no limit. */
@@ -47,8 +47,8 @@ export class RebalancingCopies implements Rebalancing {
   }
 
   async start(_strategy: RebalanceStrategy, bytesPerSecond: number | undefined): Promise<RebalanceInfo> {
-    const { kv, clock, countMoves } = this.#parts;
-    const blobsPerGroup = await this.#parts.blobsPerGroup();
+    const { kv, clock, countMoves } = this.#deps;
+    const blobsPerGroup = await this.#deps.blobsPerGroup();
     const row: RebalanceRow = { startedAt: clock.now(), moves: countMoves(), blobsPerGroup, bytesPerSecond };
     await kv.txn({ success: [put(this.#isDone() ? completed(row) : row)] });
     return this.#infoOf(row);
@@ -56,7 +56,7 @@ export class RebalancingCopies implements Rebalancing {
 
   /** Removes the rate once the rebalance is done. To be called regularly by one node. */
   async endIfDone(): Promise<void> {
-    const { kv, rows } = this.#parts;
+    const { kv, rows } = this.#deps;
     const row = this.#row();
     if (row?.bytesPerSecond === undefined || !this.#isDone()) return;
     await kv.txn({
@@ -66,7 +66,7 @@ export class RebalancingCopies implements Rebalancing {
   }
 
   #isDone(): boolean {
-    return !this.#parts.isHandingOff() && this.#parts.countMoves() === 0;
+    return !this.#deps.isHandingOff() && this.#deps.countMoves() === 0;
   }
 
   info(): RebalanceInfo {
@@ -74,7 +74,7 @@ export class RebalancingCopies implements Rebalancing {
   }
 
   #infoOf(row: RebalanceRow | undefined): RebalanceInfo {
-    const { clock, countMoves } = this.#parts;
+    const { clock, countMoves } = this.#deps;
     if (row === undefined) {
       const nothing = { migratedChunks: 0, totalChunks: 0, startedAt: undefined, estimatedCompletion: undefined };
       return { state: this.#isDone() ? 'idle' : 'running', ...nothing };
@@ -87,7 +87,7 @@ export class RebalancingCopies implements Rebalancing {
     const now = clock.now();
     const isKnown = done > 0 && left > 0;
     return {
-      state: left === 0 && !this.#parts.isHandingOff() ? 'completed' : 'running',
+      state: left === 0 && !this.#deps.isHandingOff() ? 'completed' : 'running',
       migratedChunks: Math.round(done * blobsPerGroup),
       totalChunks: Math.round(moves * blobsPerGroup),
       startedAt,
@@ -96,7 +96,7 @@ export class RebalancingCopies implements Rebalancing {
   }
 
   #row(): RebalanceRow | undefined {
-    const row = this.#parts.rows.get(rebalanceKey);
+    const row = this.#deps.rows.get(rebalanceKey);
     return row && (decodeJsonRow(row.value) as RebalanceRow);
   }
 }

@@ -8,7 +8,7 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { openCopy } from '../read/open-replica.js';
 
-export interface SendBlobsParts {
+export interface SendBlobsDeps {
   /** This node's own store. */
   readonly own: Pick<BlobStore, 'stat' | 'open'>;
   /** The store of the whole cluster. */
@@ -19,7 +19,7 @@ export interface SendBlobsParts {
 
 /** Resolves when a majority of each blob's replicas has it, or when it is here no more. */
 export async function sendBlobs(
-  parts: SendBlobsParts,
+  deps: SendBlobsDeps,
   hashes: readonly BlobHash[],
   signal: AbortSignal | undefined,
 ): Promise<void> {
@@ -28,17 +28,17 @@ export async function sendBlobs(
     refuseWhenCanceled(signal);
     if (hasFailed) return;
     try {
-      await sendBlob(parts, hash, signal);
+      await sendBlob(deps, hash, signal);
     } catch (error) {
       hasFailed = true;
       throw error;
     }
   };
-  await allDone<unknown[]>(hashes.map((hash) => parts.places.run(() => send(hash))));
+  await allDone<unknown[]>(hashes.map((hash) => deps.places.run(() => send(hash))));
 }
 
 async function sendBlob(
-  { own, replicated }: SendBlobsParts,
+  { own, replicated }: SendBlobsDeps,
   hash: BlobHash,
   signal: AbortSignal | undefined,
 ): Promise<void> {

@@ -40,7 +40,7 @@ interface OpenRecording {
   readonly deleted: Set<string>;
 }
 
-export interface OwnStoreParts {
+export interface OwnStoreDeps {
   readonly store: BlobStore;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -73,7 +73,7 @@ interface Deletion {
 }
 
 export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condemn' | 'endSweep'> {
-  readonly #map: OwnStoreParts['map'];
+  readonly #map: OwnStoreDeps['map'];
   readonly #clock: Pick<Clock, 'after'>;
   readonly #recordings = new Set<OpenRecording>();
   readonly #writes = new ChangesUnderWay();
@@ -83,7 +83,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
   readonly #promises: KeptPromises | undefined;
   #changesCount = 0;
 
-  constructor({ store, map, clock, onSweepLost, promises, sweepsCount }: OwnStoreParts) {
+  constructor({ store, map, clock, onSweepLost, promises, sweepsCount }: OwnStoreDeps) {
     super(store);
     this.#promises = promises;
     this.#condemned = new CondemnedBlobs({ clock, onLost: onSweepLost, count: sweepsCount });

@@ -16,42 +16,42 @@ import { groupAt } from '../quorum/replica-set.js';
 import { findOnMost } from '../read/find-replicas.js';
 import { type LongStream, readStart } from './read-start.js';
 import { SharedSource } from './shared-source.js';
-import { type WriteCopiesParts, type WriteCopy, writeCopies, writeManyCopies } from './write-quorum.js';
+import { type WriteCopiesDeps, type WriteCopy, writeCopies, writeManyCopies } from './write-quorum.js';
 
 export async function writeBlob(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   source: BlobSource,
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { expect, signal } = options;
   refuseWhenCanceled(signal);
-  if (source instanceof Uint8Array) return writeBytes(parts, source, options);
+  if (source instanceof Uint8Array) return writeBytes(deps, source, options);
   if (expect?.size === undefined || expect.size > limits.packedBlobBytesMax) {
     // To ask for a small one would cost as much as to send it.
-    const present = expect && (await findPresent(parts, expect, options));
+    const present = expect && (await findPresent(deps, expect, options));
     if (present !== undefined) return present;
     // Nodes are sent a blob by its whole digest.
-    if (expect?.size !== undefined) return writeStream(parts, source, options);
+    if (expect?.size !== undefined) return writeStream(deps, source, options);
   }
   const start = await readStart(source, limits.packedBlobBytesMax, signal);
-  if (start.isWhole) return writeBytes(parts, start.bytes, options);
-  return writeUnnamed(parts, start, options).finally(() => start.close());
+  if (start.isWhole) return writeBytes(deps, start.bytes, options);
+  return writeUnnamed(deps, start, options).finally(() => start.close());
 }
 
-async function writeBytes(parts: WriteCopiesParts, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
+async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
   const { expect, part } = options;
   const digest = digestBlob(bytes);
   checkExpected(expect, digest);
-  const { map, nodes } = parts;
+  const { map, nodes } = deps;
   // Every store has the empty blob.
   if (digest.size === 0) return nodes.ask(map.self, (store) => store.write(bytes));
   if (digest.size <= limits.packedBlobBytesMax) {
-    const [answer] = await writeManyCopies(parts, [{ digest, bytes }], options);
+    const [answer] = await writeManyCopies(deps, [{ digest, bytes }], options);
     if (answer instanceof CairnError) throw answer;
     return answer!;
   }
   return writeCopies(
-    parts,
+    deps,
     digest.hash,
     options,
     () => (store, stopped) => store.write(bytes, { expect: digest, part, signal: stopped }),
@@ -59,12 +59,12 @@ async function writeBytes(parts: WriteCopiesParts, bytes: Uint8Array, options: W
 }
 
 async function findPresent(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   expect: ExpectedBlob,
   { part, copiesMin }: WriteOptions,
 ): Promise<WriteResult | undefined> {
   const reliance: StatOptions = part ? { held: true, copiesMin } : { kept: true, copiesMin };
-  const [present] = await findOnMost(parts, [expect.hash], reliance).catch(() => []);
+  const [present] = await findOnMost(deps, [expect.hash], reliance).catch(() => []);
   if (present === undefined) return undefined;
   const digest = toDigest(expect.hash, present.size);
   checkExpected(expect, digest);
@@ -72,13 +72,13 @@ async function findPresent(
 }
 
 async function writeStream(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   source: AsyncIterable<Uint8Array>,
   options: WriteOptions,
 ): Promise<WriteResult> {
   const { expect, part } = options;
   const { hash } = expect!;
-  const shared = new SharedSource(source, parts.clock);
+  const shared = new SharedSource(source, deps.clock);
   try {
     const writerFor = (targets: readonly string[]): WriteCopy => {
       const readers = new Map(targets.map((nodeId) => [nodeId, shared.reader()]));
@@ -100,7 +100,7 @@ async function writeStream(
         }
       };
     };
-    return await writeCopies(parts, hash, { ...options, isLast: true }, writerFor);
+    return await writeCopies(deps, hash, { ...options, isLast: true }, writerFor);
   } catch (error) {
     throw shared.failure === undefined ? error : shared.failure.reason;
   } finally {
@@ -108,15 +108,15 @@ async function writeStream(
   }
 }
 
-async function writeUnnamed(parts: WriteCopiesParts, source: LongStream, options: WriteOptions): Promise<WriteResult> {
-  const { map, nodes } = parts;
+async function writeUnnamed(deps: WriteCopiesDeps, source: LongStream, options: WriteOptions): Promise<WriteResult> {
+  const { map, nodes } = deps;
   refuseWhenCutOff(map);
   const keepersCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreCopies(keepersCount, options);
   const { expect, size, part, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot take a stream in for another.
-  const standIn = () => (map.recordsDeletions ? nearestWriter(parts) : undefined);
-  const isShort = ((await parts.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
+  const standIn = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
+  const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
   let holder = (isShort ? standIn() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
     nodes.ask(holder, (store) => store.write(stream, { expect, part, signal }));
@@ -127,10 +127,10 @@ async function writeUnnamed(parts: WriteCopiesParts, source: LongStream, options
     holder = other;
     return take(stream);
   });
-  return spreadBlob(parts, written, options, holder);
+  return spreadBlob(deps, written, options, holder);
 }
 
-function nearestWriter({ map, nodes }: WriteCopiesParts): string | undefined {
+function nearestWriter({ map, nodes }: WriteCopiesDeps): string | undefined {
   const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
   const names = new Set(map.placement.groups.flatMap(({ replicas }) => replicas));
   const able = [...names].filter((nodeId) => nodeId !== map.self && map.takesWrites(nodeId));
@@ -139,18 +139,18 @@ function nearestWriter({ map, nodes }: WriteCopiesParts): string | undefined {
 
 /** Copies a blob that `holder` has taken in to all that should have it. Unless the holder is one of them, its copy is then deleted. */
 export async function spreadBlob(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   written: WriteResult,
   options: Pick<WriteOptions, 'part' | 'copiesMin' | 'signal'>,
-  holder = parts.map.self,
+  holder = deps.map.self,
 ): Promise<WriteResult> {
-  const { map, nodes } = parts;
+  const { map, nodes } = deps;
   const { digest } = written;
   if (digest.size === 0) return written;
   // While it is open it can be read, even if another write of the same bytes has ended, and has it deleted here.
   const handle = await nodes.ask(holder, (store) => store.open(digest.hash));
   if (handle === undefined) {
-    const present = await findPresent(parts, digest, options);
+    const present = await findPresent(deps, digest, options);
     if (present !== undefined) return present;
     throw new CairnError('conflict', 'the blob was deleted while it was being copied');
   }
@@ -159,7 +159,7 @@ export async function spreadBlob(
     if (isHere) return written;
     return store.write(blobPieces(handle), { expect: digest, part: options.part, signal: stopped });
   };
-  const answer = await writeCopies(parts, digest.hash, options, () => copy).finally(() => handle.close());
+  const answer = await writeCopies(deps, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until others have it, this may be its only copy.
   const { replicas, joining } = groupAt(map, digest.hash).group;
   if (![...replicas, ...joining].includes(holder)) {

@@ -14,12 +14,12 @@ import type { BehindRows } from '../placement/stale-marks.js';
 import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
 import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
 import { noteMissed } from '../quorum/mark-stale.js';
-import { type GroupNodesParts, groupAt, wakeSpared, writersOf } from '../quorum/replica-set.js';
+import { type GroupNodesDeps, groupAt, wakeSpared, writersOf } from '../quorum/replica-set.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum/write-outcome.js';
 import type { NodeWrites } from './node-writes.js';
 
-export interface WriteCopiesParts extends GroupNodesParts {
+export interface WriteCopiesDeps extends GroupNodesDeps {
   readonly behind: Pick<BehindRows, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   readonly clock: Clock;
@@ -39,26 +39,26 @@ export interface WriteCopiesOptions extends Pick<WriteOptions, 'part' | 'signal'
 
 /** `writerFor` is told which nodes get the blob, before the first write begins. */
 export function writeCopies(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   hash: BlobHash,
   options: WriteCopiesOptions,
   writerFor: (nodeIds: readonly string[]) => WriteCopy,
 ): Promise<WriteResult> {
-  return parts.changes.add([hash], writeToAll(parts, hash, options, writerFor));
+  return deps.changes.add([hash], writeToAll(deps, hash, options, writerFor));
 }
 
 async function writeToAll(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   hash: BlobHash,
   options: WriteCopiesOptions,
   writerFor: (nodeIds: readonly string[]) => WriteCopy,
 ): Promise<WriteResult> {
-  const { map, nodes, clock } = parts;
+  const { map, nodes, clock } = deps;
   const { signal, isLast } = options;
   const { placementRevision } = map;
   const { group } = groupAt(map, hash);
   const needed = copiesNeeded(group, options);
-  const targets = writersOf(parts, group, needed);
+  const targets = writersOf(deps, group, needed);
   const write = writerFor(targets);
   const attempts = targets.map((nodeId): CopyAttempt<WriteResult> => {
     const run = (stopped: AbortSignal) => nodes.ask(nodeId, (store) => write(store, stopped, nodeId), stopped);
@@ -66,16 +66,16 @@ async function writeToAll(
   });
   const copies = await gatherCopies(attempts, (soFar) => verdictOn(group, needed, soFar), clock, signal);
   const isEnough = verdictOn(group, needed, copies) === 'enough';
-  if (!isEnough && !isLast && (wakeSpared(parts, group, copies) || hasMoved(copies))) {
-    if (hasMoved(copies)) await nextPlacementAfter(parts, placementRevision);
-    return resultAfter(copies.done.values(), await writeToAll(parts, hash, { ...options, isLast: true }, writerFor));
+  if (!isEnough && !isLast && (wakeSpared(deps, group, copies) || hasMoved(copies))) {
+    if (hasMoved(copies)) await nextPlacementAfter(deps, placementRevision);
+    return resultAfter(copies.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
   }
   // Also where more were wanted: whoever wants fewer finds this blob, and relies on it.
   if (verdictOn(group, majority(group), copies) === 'enough') {
     refuseWhenCutOff(map);
-    const [isOnMost] = await noteMissed(parts, [{ hash, done: copies.done }]);
+    const [isOnMost] = await noteMissed(deps, [{ hash, done: copies.done }]);
     if (!isOnMost) {
-      const result = await writeToAll(parts, hash, options, () => copyFrom(parts, copies.done, options));
+      const result = await writeToAll(deps, hash, options, () => copyFrom(deps, copies.done, options));
       return resultAfter(copies.done.values(), result);
     }
   }
@@ -85,7 +85,7 @@ async function writeToAll(
 
 /** For nodes that keep the blob since others have it, whose source may be at its end. */
 function copyFrom(
-  { nodes }: WriteCopiesParts,
+  { nodes }: WriteCopiesDeps,
   done: ReadonlyMap<string, WriteResult>,
   { part }: WriteCopiesOptions,
 ): WriteCopy {
@@ -102,23 +102,23 @@ function copyFrom(
 
 /** The same for many blobs in memory, each node getting all of its own together. */
 export function writeManyCopies(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   blobs: readonly NamedBlob[],
   options: WriteManyOptions,
 ): Promise<(WriteResult | CairnError)[]> {
   const hashes = blobs.map(({ digest }) => digest.hash);
-  return parts.changes.add(hashes, writeManyToAll(parts, blobs, options, false));
+  return deps.changes.add(hashes, writeManyToAll(deps, blobs, options, false));
 }
 
 async function writeManyToAll(
-  parts: WriteCopiesParts,
+  deps: WriteCopiesDeps,
   blobs: readonly NamedBlob[],
   options: WriteManyOptions,
   isLast: boolean,
 ): Promise<(WriteResult | CairnError)[]> {
   const { part, signal } = options;
   if (signal?.aborted) return blobs.map(() => failureOf(new Map(), signal));
-  const { map, writes, clock } = parts;
+  const { map, writes, clock } = deps;
   const { placementRevision } = map;
   const refused: (CairnError | undefined)[] = [];
   /** Indexes of blobs by the node that should get them. */
@@ -128,7 +128,7 @@ async function writeManyToAll(
   for (const [index, group] of groups.entries()) {
     try {
       needed[index] = copiesNeeded(group, options);
-      for (const nodeId of writersOf(parts, group, needed[index])) {
+      for (const nodeId of writersOf(deps, group, needed[index])) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, [index]);
         else batch.push(index);
@@ -173,15 +173,15 @@ async function writeManyToAll(
     verdictOn(groups[at]!, majority(groups[at]!), result) === 'enough' ? [at] : [],
   );
   const written = onMost.map((at) => ({ hash: blobs[at]!.digest.hash, done: results[at]!.done }));
-  const areStillOnMost = await noteMissed(parts, written);
+  const areStillOnMost = await noteMissed(deps, written);
   const failed = answers.flatMap((answer, at) => (answer instanceof CairnError && !refused[at] ? [at] : []));
-  const mayGoNow = (at: number) => wakeSpared(parts, groups[at]!, results[at]!) || hasMoved(results[at]!);
+  const mayGoNow = (at: number) => wakeSpared(deps, groups[at]!, results[at]!) || hasMoved(results[at]!);
   const left = onMost.filter((_, i) => !areStillOnMost[i]);
   const again = [...new Set([...left, ...(isLast ? [] : failed.filter(mayGoNow))])];
   if (again.length === 0) return answers;
-  if (again.some((at) => hasMoved(results[at]!))) await nextPlacementAfter(parts, placementRevision);
+  if (again.some((at) => hasMoved(results[at]!))) await nextPlacementAfter(deps, placementRevision);
   const some = again.map((at) => blobs[at]!);
-  for (const [i, answer] of (await writeManyToAll(parts, some, options, true)).entries()) {
+  for (const [i, answer] of (await writeManyToAll(deps, some, options, true)).entries()) {
     const at = again[i]!;
     answers[at] = answer instanceof CairnError ? answer : resultAfter(results[at]!.done.values(), answer);
   }
@@ -189,7 +189,7 @@ async function writeManyToAll(
 }
 
 /** Resolves when this node knows a later placement, or when that takes too long. */
-async function nextPlacementAfter({ map, clock }: WriteCopiesParts, revision: number): Promise<void> {
+async function nextPlacementAfter({ map, clock }: WriteCopiesDeps, revision: number): Promise<void> {
   const isLater = () => map.placementRevision > revision;
   await untilTrue(isLater, (listener) => map.onChange(listener), clock, limits.placementLagMilliseconds);
 }

@@ -1,7 +1,7 @@
 // What Nx hears when its cache cannot serve it. Everything else is in `gateways.integration.test.ts`.
 
 import { expect, it } from 'vitest';
-import type { GatewayParts } from '../../../../src/api/gateway/gateway-deps.js';
+import type { GatewayDeps } from '../../../../src/api/gateway/gateway-deps.js';
 import { nxRoutes } from '../../../../src/api/gateway/nx/nx.js';
 import type { Exchange } from '../../../../src/api/http/exchange.js';
 import { Refusal } from '../../../../src/api/http/response.js';
@@ -17,7 +17,7 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
         },
       },
     };
-    const { methods } = nxRoutes(failing as unknown as GatewayParts)[0]!;
+    const { methods } = nxRoutes(failing as unknown as GatewayDeps)[0]!;
     await expect(methods.PUT!.handle({} as Exchange, '123')).rejects.toMatchObject({ status: 403 });
   },
 );
@@ -26,7 +26,7 @@ it.each([
   { name: 'condition', error: new CairnError('failed_precondition', 'another tag') },
   { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
 ])('does not take a failed $name for a fault of the server', async ({ error }) => {
-  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(error) } } as unknown as GatewayParts)[0]!;
+  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
   const exchange = {} as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
   expect(exchange.fault).toBeUndefined();

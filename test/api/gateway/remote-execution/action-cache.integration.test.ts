@@ -3,7 +3,7 @@
 
 import { create } from '@bufbuild/protobuf';
 import { expect, it } from 'vitest';
-import type { GatewayParts } from '../../../../src/api/gateway/gateway-deps.js';
+import type { GatewayDeps } from '../../../../src/api/gateway/gateway-deps.js';
 import { getActionResult, updateActionResult } from '../../../../src/api/gateway/remote-execution/action-cache.js';
 import { type Digest, hashHex } from '../../../../src/base/digest.js';
 import { CairnError, errorCode } from '../../../../src/base/errors.js';
@@ -23,7 +23,7 @@ const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffe
 it('forgets the oldest results without a pause, and keeps all outputs of those that it tells', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
     const { notes } = local;
-    const parts: Omit<GatewayParts, 'lfsObjects'> = {
+    const deps: Omit<GatewayDeps, 'lfsObjects'> = {
       ...{ blobs: store, notes, sha256: new Sha256Store({ store, notes, durability: 'disk' }) },
       references: new References({
         ...{ notes, store, retention: store, isShared: () => false, clock: { now: () => 1 } },
@@ -36,14 +36,14 @@ it('forgets the oldest results without a pause, and keeps all outputs of those t
     const build = async () => {
       const made = [random.bytes(60_000), random.bytes(60_000)];
       const blobs = made.map((bytes) => ({ digest: sha256Digest(bytes), bytes }));
-      for (const answer of await parts.sha256.writeMany(blobs)) if (answer instanceof CairnError) throw answer;
+      for (const answer of await deps.sha256.writeMany(blobs)) if (answer instanceof CairnError) throw answer;
       const outputFiles = blobs.map(({ digest }, index) => ({ path: `${index}`, digest: toMessage(digest) }));
       const action = { ...actionOf(outputs.length), actionResult: { outputFiles } };
-      await updateActionResult(parts, create(UpdateActionResultRequestSchema, action));
+      await updateActionResult(deps, create(UpdateActionResultRequestSchema, action));
       outputs.push(made);
     };
     const tell = (step: number) =>
-      getActionResult(parts, create(GetActionResultRequestSchema, actionOf(step))).then(
+      getActionResult(deps, create(GetActionResultRequestSchema, actionOf(step))).then(
         ({ message }) => message.outputFiles.length,
         errorCode,
       );
@@ -67,7 +67,7 @@ it('forgets the oldest results without a pause, and keeps all outputs of those t
     }
     for (const step of told) {
       for (const bytes of outputs[step]!) {
-        const handle = await parts.sha256.open(sha256Digest(bytes).hash);
+        const handle = await deps.sha256.open(sha256Digest(bytes).hash);
         expect(Buffer.from(await handle!.read({ start: 0, end: bytes.length })).equals(bytes)).toBe(true);
         await handle!.close();
       }

@@ -92,6 +92,6 @@ it('tells apart digests that begin alike, or differ in their size alone', async 
   });
   const longer = create(DigestSchema, { sizeBytes: 10n, blake3: first!.blake3 });
   const all = [first!, ...alike, longer];
-  const parts = { store: new MemoryStore(), negotiateConcurrency: 1, lookups };
-  expect(await missingDigests(parts, [...all, ...all], never)).toEqual(all);
+  const deps = { store: new MemoryStore(), negotiateConcurrency: 1, lookups };
+  expect(await missingDigests(deps, [...all, ...all], never)).toEqual(all);
 });

@@ -11,9 +11,9 @@ import { openMemoryKv } from '../../../support/retained.js';
 
 it('tell how far they are, so that a caller who is cut off after a long silence can go on', async () => {
   const [kv, clock] = [await openMemoryKv(), new ManualClock()];
-  const parts = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined } };
+  const deps = { kv, clock, random: seededRandom(1), nodes: { find: () => undefined } };
   const never = new AbortController().signal;
-  const watch = async (afterEventId: string) => placedEvents(parts, await placeBehind(parts, afterEventId), never);
+  const watch = async (afterEventId: string) => placedEvents(deps, await placeBehind(deps, afterEventId), never);
   const silent = await watch('');
   const places = [(await silent.next()).value];
   for (let minutes = 0; minutes < 2; minutes++) {
@@ -33,7 +33,7 @@ it('tell how far they are, so that a caller who is cut off after a long silence 
   const late = await watch('2');
   await late.next();
   expect(await late.next().catch(errorCode)).toBe('out_of_range');
-  await sendEvent(parts, create(EventSchema, { payload: { case: 'placement', value: {} } }));
+  await sendEvent(deps, create(EventSchema, { payload: { case: 'placement', value: {} } }));
   const again = await watch('3.0');
   expect((await again.next()).value).toEqual({ afterEventId: '3.0' });
   expect((await again.next()).value).toMatchObject({ event: { eventId: '4.0' } });

@@ -82,8 +82,8 @@ async function startSide(withLane: boolean, kind: 'optional' | 'required' | 'acc
   const server = await startRpcServer({ withLane, transportTokens, store, kv, gate: test.accounts.gate });
   // With the default of 10 MB a session that holds unsent uploads refuses the headers of early answers.
   const session = connect(server.baseUrl, { maxSessionMemory: 1024 });
-  const spentToken = server.parts.tokens.issue();
-  server.parts.tokens.redeem(spentToken, undefined);
+  const spentToken = server.deps.tokens.issue();
+  server.deps.tokens.redeem(spentToken, undefined);
   const presents =
     kind === 'accounts' ? { fresh: basic('wren'), spent: basic('rob'), foreign: basic('wren', 'wrong horse') } : {};
   const close = async () => {
@@ -124,7 +124,7 @@ afterAll(async () => {
 
 /** What the client of one server sees. */
 async function seen({ server, session, spentToken, presents }: Side, call: RandomCall) {
-  const tokens = { none: undefined, fresh: server.parts.tokens.issue(), spent: spentToken, foreign: 'no token' };
+  const tokens = { none: undefined, fresh: server.deps.tokens.issue(), spent: spentToken, foreign: 'no token' };
   const token = tokens[call.token];
   const authorization = presents[call.token];
   const headers = {
@@ -208,7 +208,7 @@ itRandom(
       // A call that was answered early is over when the rest of its request was thrown away.
       await expect.poll(() => lane.server.calls.length).toBe(stock.server.calls.length);
       expect(recordsOf(lane)).toEqual(recordsOf(stock));
-      expect(await lane.server.parts.store.usage()).toEqual(await stock.server.parts.store.usage());
+      expect(await lane.server.deps.store.usage()).toEqual(await stock.server.deps.store.usage());
       expect(lane.server.errors.length).toBe(stock.server.errors.length);
     }
   },

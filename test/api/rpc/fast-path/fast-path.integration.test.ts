@@ -20,14 +20,14 @@ import {
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { chunkMessage, freshBlob, metadataMessage } from '../../../conformance/wire-blobs.js';
 import { ManualClock } from '../../../support/manual-clock.js';
-import { type GivenParts, startRpcServer } from '../rpc-server.js';
+import { type GivenDeps, startRpcServer } from '../rpc-server.js';
 
 const cleanUps: (() => void | Promise<void>)[] = [];
 afterEach(async () => {
   for (const cleanUp of cleanUps.splice(0).reverse()) await cleanUp();
 });
 
-async function open(method: 'Upload' | 'Download', given: GivenParts = {}, headers: Record<string, string> = {}) {
+async function open(method: 'Upload' | 'Download', given: GivenDeps = {}, headers: Record<string, string> = {}) {
   const server = await startRpcServer(given);
   cleanUps.push(() => server.stop());
   const session = connect(server.baseUrl);
@@ -64,7 +64,7 @@ describe('the lane', () => {
       ]),
     );
     expect(await status(stream)).toBe(Code.InvalidArgument);
-    expect(await server.parts.store.usage()).toMatchObject({ blobs: 0 });
+    expect(await server.deps.store.usage()).toMatchObject({ blobs: 0 });
   });
 
   it('ends a download at its deadline, though its question never comes', async () => {
@@ -125,7 +125,7 @@ describe('the lane', () => {
       expect(server.calls).toEqual([]);
       lookAgain!();
       expect(await answered).toBe(Code.DeadlineExceeded);
-      expect(await server.parts.store.usage()).toMatchObject({ blobs: 0 });
+      expect(await server.deps.store.usage()).toMatchObject({ blobs: 0 });
     });
 
     it('a download: it closes the blob and the stream', async () => {
@@ -172,7 +172,7 @@ describe('the lane', () => {
       ])('$name', async ({ path, sent }) => {
         const { server, codeLater } = await begin(path, sent);
         await expect.poll(codeLater).toBe(Code.DeadlineExceeded);
-        await expect.poll(() => server.parts.messageBudget.takenBytes).toBe(0);
+        await expect.poll(() => server.deps.messageBudget.takenBytes).toBe(0);
       });
 
       it('but not a two-way stream between its messages', async () => {
@@ -228,7 +228,7 @@ describe('the lane', () => {
     expect(stream.writableFinished).toBe(false);
     goOn();
     expect(await answered).toBe(0);
-    expect(await server.parts.store.usage()).toEqual({ blobs: 1, bytes: 8_000_000 });
+    expect(await server.deps.store.usage()).toEqual({ blobs: 1, bytes: 8_000_000 });
   });
 
   it('leaves an answer alone that has not left yet', async () => {

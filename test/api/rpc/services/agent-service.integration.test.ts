@@ -1,6 +1,6 @@
 import { type Client, createClient } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
-import type { AgentParts } from '../../../../src/api/rpc/services/agent-service.js';
+import type { AgentDeps } from '../../../../src/api/rpc/services/agent-service.js';
 import { systemClock } from '../../../../src/base/clock.js';
 import { hashesEqual, hashHex, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
@@ -33,7 +33,7 @@ async function withAgent(
 ) {
   await withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
-    const agent: AgentParts = {
+    const agent: AgentDeps = {
       ...{ nodeId: 'node-2', version: '9', store, clock: systemClock },
       freeBytes: async () => 77,
       take: (...blob) => store.write(...blob),

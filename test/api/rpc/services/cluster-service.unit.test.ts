@@ -36,7 +36,7 @@ beforeEach(async () => {
     ownConditions: async () => [],
     stopObstacles: async () => [],
   };
-  const parts = {
+  const deps = {
     cluster: shown,
     nodeId: 'b',
     health,
@@ -47,7 +47,7 @@ beforeEach(async () => {
     placementEpoch: () => 5,
     locate: async () => [],
   };
-  server = await startRpcServer({ cluster: parts });
+  server = await startRpcServer({ cluster: deps });
   transport = openNodeTransport(server.baseUrl);
   service = createClient(ClusterService, transportOver(transport));
 });
@@ -137,7 +137,7 @@ describe('ClusterService', () => {
     expect(await next()).toMatchObject({ nodes: [{ nodeId: 'c', status: NodeStatus.DRAINING }], removedNodeIds: [] });
     await a.nodes.remove('c');
     expect(await next()).toMatchObject({ nodes: [], removedNodeIds: ['c'] });
-    server.parts.serving.drain();
+    server.deps.serving.drain();
     expect(await watch.next()).toMatchObject({ done: true });
   });
 

@@ -11,7 +11,7 @@ import { ServerReflection as ServerReflectionAlpha } from '../../../../src/gen/g
 import { collect, sequence } from '../../../conformance/wire-blobs.js';
 import { testParts } from '../rpc-server.js';
 
-const transport = createRouterTransport(rpcRoutes(testParts().parts));
+const transport = createRouterTransport(rpcRoutes(testParts().deps));
 type Question = ServerReflectionRequest['messageRequest'];
 
 describe.each([

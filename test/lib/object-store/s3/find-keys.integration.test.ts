@@ -16,8 +16,8 @@ function find(variables: Readonly<Record<string, string>>, files: Readonly<Recor
     profile: new Map(),
   });
   const readTextFile = async (path: string) => files[path];
-  const parts = { variables, homeDirectory: '/home', readTextFile, clock: hasty, random: systemRandom };
-  return findKeys(address, parts);
+  const deps = { variables, homeDirectory: '/home', readTextFile, clock: hasty, random: systemRandom };
+  return findKeys(address, deps);
 }
 
 it('takes keys from the environment, then from the profile', async () => {

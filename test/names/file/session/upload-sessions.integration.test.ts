@@ -12,7 +12,7 @@ import type { Chunking } from '../../../../src/format/chunk/chunking.js';
 import { nodeFileSystem } from '../../../../src/lib/log/node-file-system.js';
 import { LevelKv } from '../../../../src/meta/level-kv.js';
 import { FileService } from '../../../../src/names/file/file-service.js';
-import { UploadSessions, type UploadSessionsParts } from '../../../../src/names/file/session/upload-sessions.js';
+import { UploadSessions, type UploadSessionsDeps } from '../../../../src/names/file/session/upload-sessions.js';
 import { StagingFiles } from '../../../../src/store/cas/files/staging-files.js';
 import { MemoryStaging } from '../../../../src/store/cas/memory-staging.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
@@ -30,15 +30,15 @@ class Process {
   readonly sessions: UploadSessions;
   readonly files: FileService;
 
-  private constructor(readonly parts: UploadSessionsParts) {
-    this.sessions = new UploadSessions(parts);
-    this.files = new FileService(parts);
+  private constructor(readonly deps: UploadSessionsDeps) {
+    this.sessions = new UploadSessions(deps);
+    this.files = new FileService(deps);
   }
 
   static async start(
     directory: string,
     store: MemoryStore,
-    changes: Partial<UploadSessionsParts> = {},
+    changes: Partial<UploadSessionsDeps> = {},
   ): Promise<Process> {
     const kv = await LevelKv.open({ directory: join(directory, 'meta'), nodeId: 'test' });
     return new Process({
@@ -60,13 +60,13 @@ class Process {
 
   async stop(): Promise<void> {
     await this.sessions.close();
-    await this.parts.kv.close();
+    await this.deps.kv.close();
   }
 }
 
 function withProcess<T>(
   body: (process: Process, directory: string, store: MemoryStore) => Promise<T>,
-  changes: Partial<UploadSessionsParts> = {},
+  changes: Partial<UploadSessionsDeps> = {},
 ): Promise<T> {
   return withDirectory(async (directory) => {
     const store = new MemoryStore();
@@ -138,8 +138,8 @@ describe('upload sessions', () => {
           whole.chunks.map(({ digest }) => formatChunkId(digest)),
         );
         expect(stored.manifest).toEqual(whole.manifest);
-        expect(await process.parts.staging.names()).toEqual([]);
-        expect(process.parts.budget.takenBytes).toBe(0);
+        expect(await process.deps.staging.names()).toEqual([]);
+        expect(process.deps.budget.takenBytes).toBe(0);
         await process.stop();
       }),
     );
@@ -314,7 +314,7 @@ describe('upload sessions', () => {
   });
 
   it('end when they are given up, with who brings them bytes', () =>
-    withProcess(async ({ sessions, parts }) => {
+    withProcess(async ({ sessions, deps }) => {
       const { uploadId } = await sessions.create('name', 4);
       const stuck = stalling(Buffer.from('ab'));
       const one = sessions.append(uploadId, 0, stuck.source);
@@ -329,25 +329,25 @@ describe('upload sessions', () => {
       ]) {
         await expect(call()).rejects.toMatchObject({ code: 'not_found' });
       }
-      expect(await parts.staging.names()).toEqual([]);
+      expect(await deps.staging.names()).toEqual([]);
     }));
 
   it('expire when nobody goes on with them, and take their staged bytes along', async () => {
     const clock = new ManualClock();
     await withProcess(
-      async ({ sessions, parts }) => {
+      async ({ sessions, deps }) => {
         const left = await sessions.create('left', 4);
         const kept = await sessions.create('kept', 4);
         await sessions.append(left.uploadId, 0, streamOf([Buffer.from('ab')]));
         clock.advance(limits.uploadLifeMilliseconds - 1);
         await sessions.append(kept.uploadId, 0, streamOf([Buffer.from('ab')]));
-        await parts.staging.open('u_00000000000000000000000000000000.0', 0);
+        await deps.staging.open('u_00000000000000000000000000000000.0', 0);
         clock.advance(1);
         sessions.startSweeping();
         await expect.poll(async () => (await sessions.list()).total).toBe(1);
-        await expect.poll(async () => (await parts.staging.names()).length).toBe(1);
+        await expect.poll(async () => (await deps.staging.names()).length).toBe(1);
         expect((await sessions.list()).items.map(({ name }) => name)).toEqual(['kept']);
-        expect(await parts.staging.names()).toEqual([`${kept.uploadId}.0`]);
+        expect(await deps.staging.names()).toEqual([`${kept.uploadId}.0`]);
       },
       { clock },
     );
@@ -356,12 +356,12 @@ describe('upload sessions', () => {
   it('outlive a time without a server, and then wait for an hour', async () => {
     const clock = new ManualClock();
     await withProcess(
-      async ({ sessions, parts }) => {
+      async ({ sessions, deps }) => {
         const { uploadId } = await sessions.create('name', 4);
         await sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]));
         await sessions.close();
         clock.advance(7 * limits.uploadLifeMilliseconds);
-        const later = new UploadSessions(parts);
+        const later = new UploadSessions(deps);
         await later.sweep();
         clock.advance(limits.uploadReturnMilliseconds - 1);
         await later.sweep();
@@ -369,7 +369,7 @@ describe('upload sessions', () => {
         clock.advance(1);
         await later.sweep();
         await expect(later.info(uploadId)).rejects.toMatchObject({ code: 'not_found' });
-        expect(await parts.staging.names()).toEqual([]);
+        expect(await deps.staging.names()).toEqual([]);
         await later.close();
       },
       { clock },
@@ -377,17 +377,17 @@ describe('upload sessions', () => {
   });
 
   it('are swept beside files of others, which stay', () =>
-    withProcess(async ({ sessions, parts }, directory) => {
+    withProcess(async ({ sessions, deps }, directory) => {
       const orphan = `u_${'0'.repeat(32)}.0`;
       for (const name of ['.DS_Store', orphan, 'backup']) await writeFile(join(directory, 'staging', name), 'bytes');
       await sessions.sweep();
-      expect((await parts.staging.names()).sort()).toEqual(['.DS_Store', 'backup']);
+      expect((await deps.staging.names()).sort()).toEqual(['.DS_Store', 'backup']);
     }));
 
   it('go on at another node, which does not have what the first has staged', () =>
     withProcess(
-      async ({ sessions, parts, files }) => {
-        const other = new UploadSessions({ ...parts, staging: new MemoryStaging() });
+      async ({ sessions, deps, files }) => {
+        const other = new UploadSessions({ ...deps, staging: new MemoryStaging() });
         const bytes = seededRandom(5).bytes(20_000);
         const { uploadId } = await sessions.create('name', bytes.length);
         let offset = 0;
@@ -404,11 +404,11 @@ describe('upload sessions', () => {
 
   it.each(['fail', 'version'] as const)('are completed once by nodes that are asked together: %s', (ifExists) =>
     withProcess(
-      async ({ sessions, files, parts }) => {
+      async ({ sessions, files, deps }) => {
         const bytes = seededRandom(9).bytes(9000);
         const { uploadId } = await sessions.create('a', bytes.length, { ifExists });
         await sessions.append(uploadId, 0, streamOf([bytes]));
-        const others = Array.from({ length: 4 }, () => new UploadSessions({ ...parts, staging: new MemoryStaging() }));
+        const others = Array.from({ length: 4 }, () => new UploadSessions({ ...deps, staging: new MemoryStaging() }));
         const stored = await Promise.all([sessions, ...others].map((node) => node.complete(uploadId)));
         for (const { fileId, version } of stored) expect([fileId, version]).toEqual([stored[0]!.fileId, 1]);
         expect((await files.list()).total).toBe(1);
@@ -421,14 +421,14 @@ describe('upload sessions', () => {
   it('go back to the last whole chunk when staged bytes are lost or damaged, and say so', async () => {
     const bytes = seededRandom(1).bytes(20_000);
     for (const damage of ['lost', 'damaged']) {
-      await withProcess(async ({ sessions, parts, files }) => {
+      await withProcess(async ({ sessions, deps, files }) => {
         const { uploadId } = await sessions.create('name', bytes.length);
         await sessions.append(uploadId, 0, streamOf([bytes.subarray(0, 15_000)]));
-        const [name] = await parts.staging.names();
+        const [name] = await deps.staging.names();
         const cut = Number(name!.split('.')[1]);
-        if (damage === 'lost') await parts.staging.remove(name!);
+        if (damage === 'lost') await deps.staging.remove(name!);
         else {
-          const staged = await parts.staging.open(name!, 0);
+          const staged = await deps.staging.open(name!, 0);
           await staged!.append(new Uint8Array(15_000 - cut));
           await staged!.close();
         }

@@ -92,8 +92,8 @@ async function withStore(kind: 'owner' | 'beside', body: (bench: Bench) => Promi
     });
     let beside: SharedStore | undefined;
     if (kind === 'beside') {
-      const { parts, owner: asked } = owner.share((change) => beside?.changed(change));
-      beside = new SharedStore({ shared: parts, owner: asked, fs: files.fs, clock, random: systemRandom });
+      const { deps, owner: asked } = owner.share((change) => beside?.changed(change));
+      beside = new SharedStore({ shared: deps, owner: asked, fs: files.fs, clock, random: systemRandom });
     }
     await body({ directory, store: beside ?? owner, owner, clock, files });
     await beside?.close();
@@ -315,9 +315,9 @@ it('takes a blob that was stored again for another, also before it hears that th
     const files = new WatchedFiles();
     const owner = await openStoreIn(directory);
     const late: SharedChange[] = [];
-    const { parts, owner: asked } = owner.share((change) => void late.push(change));
+    const { deps, owner: asked } = owner.share((change) => void late.push(change));
     const clock = new ManualClock();
-    const store = new SharedStore({ shared: parts, owner: asked, fs: files.fs, clock, random: systemRandom });
+    const store = new SharedStore({ shared: deps, owner: asked, fs: files.fs, clock, random: systemRandom });
     const { digest } = await owner.write(bytes);
     await readOnce(store, digest);
     await owner.delete([digest.hash]);

@@ -6,7 +6,7 @@ import type { ListOptions } from '../../../../src/base/blob-store.js';
 import { type BlobHash, type Digest, hashHex, toDigest, toHash } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
-import { Scrubber, type ScrubberParts } from '../../../../src/store/cas/scrub/scrubber.js';
+import { Scrubber, type ScrubberDeps } from '../../../../src/store/cas/scrub/scrubber.js';
 import { type ScrubRecord, scrubPartCount } from '../../../../src/store/cas/scrub-record.js';
 import type { BlobCondition, OnRead } from '../../../../src/store/cas/verify-blob.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -60,13 +60,13 @@ class Place {
   };
 }
 
-async function open(store: AskedStore, parts: Partial<ScrubberParts> = {}) {
+async function open(store: AskedStore, deps: Partial<ScrubberDeps> = {}) {
   const clock = new ManualClock();
   const place = new Place();
   const reports: string[] = [];
   const report = (_level: string, message: string) => reports.push(message);
-  const background = new BackgroundTime(parts.clock ?? clock);
-  const scrubber = await Scrubber.open({ store, clock, background, place, report, ...parts });
+  const background = new BackgroundTime(deps.clock ?? clock);
+  const scrubber = await Scrubber.open({ store, clock, background, place, report, ...deps });
   return { clock, place, reports, scrubber };
 }
 

@@ -12,9 +12,9 @@ const names = ['a', 'b', 'c'];
 
 /** Makes the copies of node a like those of the others. */
 async function fill(cluster: MemoryCluster, known?: Parameters<MemoryCluster['movePartsAt']>[1]): Promise<OwnStore> {
-  const parts = cluster.movePartsAt('a', known);
-  for await (const _ of fillGroup(parts, 0));
-  return parts.own;
+  const deps = cluster.movePartsAt('a', known);
+  for await (const _ of fillGroup(deps, 0));
+  return deps.own;
 }
 
 it('keeps for its own sake what any other node does', async () => {
@@ -90,7 +90,7 @@ it.each([
   await cluster.tombstones.record([hash], 'deleted');
   await behind.note(() => [{ nodeId: holder, group: 0 }]);
   await cluster.readBehind();
-  const parts = cluster.movePartsAt('a', {
+  const deps = cluster.movePartsAt('a', {
     isExpected: () => false,
     writesSettled: async () => void (await stores.get('b')!.write(bytes)),
   });
@@ -99,14 +99,14 @@ it.each([
     await stores.get('c')!.write(bytes);
     return undefined;
   };
-  const rows: typeof parts.behind = {
+  const rows: typeof deps.behind = {
     staleSince,
     note: (missed) => behind.note(missed),
     fillBegins: (...fill) => behind.fillBegins(...fill),
     fillEnds: (...fill) => behind.fillEnds(...fill),
   };
-  for await (const _ of fillGroup({ ...parts, behind: rows }, 0));
-  expect(await parts.own.stat([hash])).toEqual([{ size: bytes.length }]);
+  for await (const _ of fillGroup({ ...deps, behind: rows }, 0));
+  expect(await deps.own.stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
 
@@ -149,7 +149,7 @@ it('deletes what was deleted, though somebody uploads something else for hours',
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
   const asked: string[] = [];
-  const parts = cluster.movePartsAt('a', {
+  const deps = cluster.movePartsAt('a', {
     writesSettled: async (blobs) => void asked.push(...blobs.map(hashHex)),
   });
   const ending = new AbortController();
@@ -157,9 +157,9 @@ it('deletes what was deleted, though somebody uploads something else for hours',
     yield Buffer.from('the first of many bytes');
     await new Promise(() => {});
   }
-  const uploading = parts.own.write(upload(), { signal: ending.signal });
-  for await (const _ of fillGroup(parts, 0));
-  expect(await parts.own.stat([hash])).toEqual([undefined]);
+  const uploading = deps.own.write(upload(), { signal: ending.signal });
+  for await (const _ of fillGroup(deps, 0));
+  expect(await deps.own.stat([hash])).toEqual([undefined]);
   expect(asked).toEqual([hashHex(hash)]);
   ending.abort();
   await expect(uploading).rejects.toMatchObject({ code: 'canceled' });
@@ -170,11 +170,11 @@ it('joins a group only when everybody knows that', async () => {
   const group = { replicas: ['b'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   const late = Buffer.from('stored by somebody who did not know');
-  const parts = cluster.movePartsAt('a', {
+  const deps = cluster.movePartsAt('a', {
     writesSettled: async () => void (await cluster.stores.get('b')!.write(late)),
   });
-  for await (const _ of fillGroup(parts, 0));
-  expect(await parts.own.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
+  for await (const _ of fillGroup(deps, 0));
+  expect(await deps.own.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
   await cluster.close();
 });
 
@@ -183,16 +183,16 @@ it('fetches small blobs together, and what a node lacks elsewhere', async () => 
   const blobs = Array.from({ length: 50 }, (_, i) => Buffer.from(`small ${i}`));
   const large = Buffer.alloc(limits.packedBlobBytesMax + 1);
   for (const name of ['b', 'c']) for (const bytes of [...blobs, large]) await cluster.stores.get(name)!.write(bytes);
-  const parts = cluster.movePartsAt('a');
+  const deps = cluster.movePartsAt('a');
   const asked: number[] = [];
-  const readMany: typeof parts.readMany = async (nodeId, digests) => {
+  const readMany: typeof deps.readMany = async (nodeId, digests) => {
     asked.push(digests.length);
-    return (await parts.readMany(nodeId, digests)).with(7, undefined);
+    return (await deps.readMany(nodeId, digests)).with(7, undefined);
   };
-  for await (const _ of fillGroup({ ...parts, readMany }, 0));
+  for await (const _ of fillGroup({ ...deps, readMany }, 0));
   expect(asked).toEqual([50]);
   const all = [...blobs, large];
-  const stats = await parts.own.stat(all.map((bytes) => digestBlob(bytes).hash));
+  const stats = await deps.own.stat(all.map((bytes) => digestBlob(bytes).hash));
   expect(stats).toEqual(all.map(({ length }) => ({ size: length })));
   await cluster.close();
 });
@@ -229,10 +229,10 @@ it('begins again when it has not asked a node that has become a replica meanwhil
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: roundPlacement(names, 3, 0) });
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
-  const parts = cluster.movePartsAt('a');
+  const deps = cluster.movePartsAt('a');
   const begin = async (during: () => void) => {
-    const notes = { ...parts.notes, fill: async () => during() };
-    const filling = fillGroup({ ...parts, notes }, 0);
+    const notes = { ...deps.notes, fill: async () => during() };
+    const filling = fillGroup({ ...deps, notes }, 0);
     for (;;) {
       const { done, value } = await filling.next();
       if (done) return value;

@@ -43,10 +43,10 @@ it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is dec
   const nowhere = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
   if (what === 'blobs') await cluster.stores.get('a')!.write(Buffer.from('from before'));
-  const parts = cluster.movePartsAt('a', { hasOldBlobs: () => true });
+  const deps = cluster.movePartsAt('a', { hasOldBlobs: () => true });
   const mover = new Mover({
-    ...parts,
-    notes: { ...parts.notes, hasOwn: async () => what === 'notes' },
+    ...deps,
+    notes: { ...deps.notes, hasOwn: async () => what === 'notes' },
     kv: cluster.kv,
     onInPlace: async () => {},
     onFailed: () => {},
@@ -67,13 +67,13 @@ it('moves a group once, though it sees other changes before its own', async () =
   const placement = { bits: 0, groups: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
   const { behind } = cluster;
-  const parts = cluster.movePartsAt('a');
+  const deps = cluster.movePartsAt('a');
   let tellOfChange = () => {};
   let [begunCount, endedCount] = [0, 0];
   const mover = new Mover({
-    ...parts,
+    ...deps,
     map: {
-      ...parts.map,
+      ...deps.map,
       onChange(listener) {
         tellOfChange = listener;
         return () => {};
