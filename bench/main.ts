@@ -106,7 +106,7 @@ const twenty = { clients: 20, blobMebibytes: 1, seconds: 1, isTogether: true };
 const thousand = { clients: 1000, blobMebibytes: 64, seconds: 10, isTogether: false };
 
 /** Each makes a section of the report in a directory of its own. */
-const deps: Readonly<Record<string, (directory: string) => Promise<string>>> = {
+const scenarios: Readonly<Record<string, (directory: string) => Promise<string>>> = {
   'small-writes': (directory) => compare(smallWrites(directory, quick ? 256 : 8192), effort),
   'small-files': (directory) => compare(smallFiles(directory, quick ? 256 : 16_000), effort),
   'file-deletions': (directory) => compare(fileDeletions(directory, quick ? 64 : 4000), effort),
@@ -154,18 +154,18 @@ async function run(name: string): Promise<string> {
   try {
     const before = loadavg()[0]!;
     const start = performance.now();
-    const section = await deps[name]!(directory);
+    const section = await scenarios[name]!(directory);
     const seconds = (performance.now() - start) / 1000;
     const part = formatPart(section, before, seconds);
-    if (!quick) await record(resultsPath, Object.keys(deps), name, part, formatHeader(effort));
+    if (!quick) await record(resultsPath, Object.keys(scenarios), name, part, formatHeader(effort));
     return `${section}\n${name}: ${seconds.toFixed(1)} s\n`;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
 }
 
-const names = Object.keys(deps).filter((name) => only === undefined || only === name);
-if (names.length === 0) throw new Error(`no part ${only}; there are ${Object.keys(deps).join(', ')}`);
+const names = Object.keys(scenarios).filter((name) => only === undefined || only === name);
+if (names.length === 0) throw new Error(`no part ${only}; there are ${Object.keys(scenarios).join(', ')}`);
 const texts: string[] = [];
 let printed = 0;
 // A quick run mostly waits for programs to start, so its parts run side by side. The longest parts are last, and begin first.

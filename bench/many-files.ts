@@ -33,7 +33,7 @@ const transactionsAtOnce = 16;
 export async function fillWithFiles(data: string, count: number): Promise<string[]> {
   const store = await openBenchStore(data);
   // With the first part, the directory gets the mark that it has some.
-  await store.write(Buffer.from('a part'), { part: true });
+  await store.write(Buffer.from('a part'), { collectable: true });
   await store.close();
   const log = await Log.open(
     {

@@ -4,7 +4,7 @@
 import { nextPlacement } from '../../src/store/replicated/placement/next-placement.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
 import { firstPlacement } from '../../src/store/replicated/placement/placement-events.js';
-import type { DataNode, PlacementAims } from '../../src/store/replicated/placement/placement-target.js';
+import type { DataNode, PlacementTarget } from '../../src/store/replicated/placement/placement-target.js';
 import { type SeededRandom, seededRandom } from '../../test/support/random.js';
 
 const copies = 3;
@@ -73,7 +73,7 @@ function dataNode(number: number): DataNode {
   return { nodeId: `node-${number}`, zone: '', weight: 1, use: 'open' };
 }
 
-function aimsOf(nodes: readonly DataNode[]): PlacementAims {
+function aimsOf(nodes: readonly DataNode[]): PlacementTarget {
   return { nodes, copies, isBehind: () => false, fillsPerNodeMax: Number.POSITIVE_INFINITY };
 }
 

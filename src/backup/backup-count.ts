@@ -4,15 +4,15 @@
 import { CairnError } from '../base/errors.js';
 import { keyText, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import type { BackupPlace } from './repository.js';
-import { Moment } from './snapshot.js';
+import type { BackupRepository } from './repository.js';
+import { BackupSnapshot } from './snapshot.js';
 
 export const backupCountKey = 'retain/backups-count';
 
 /** Returns the number of the newest backup if the server is older than that. Then counts the backup that begins. */
 export async function countBackup(
   server: Pick<KvStore, 'get' | 'txn'>,
-  place: BackupPlace,
+  place: BackupRepository,
 ): Promise<number | undefined> {
   const own = await countIn(server);
   const { value: newest } = await place.list().next();
@@ -20,7 +20,7 @@ export async function countBackup(
   const ignore = (error: unknown) => (error instanceof CairnError ? undefined : Promise.reject(error));
   const stored =
     newest &&
-    (await Moment.open(place.store, newest)
+    (await BackupSnapshot.open(place.store, newest)
       .then(({ rows }) => countIn(rows))
       .catch(ignore));
   const value = textKey(String(own.count + 1));

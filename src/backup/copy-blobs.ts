@@ -24,7 +24,7 @@ export interface CopyDeps {
   readonly from: BlobReader;
   readonly to: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   /** Copies become parts. Otherwise they are kept for their own sake. */
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Told of all blobs as they are looked at, and of those that were copied. */
   readonly progress: CopyProgress;
@@ -60,7 +60,7 @@ export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> |
       throw error;
     }
   };
-  await allDone(Array.from({ length: limits.backupCopiesAtOnceCountMax }, copy));
+  await allDone(Array.from({ length: limits.backupCopiesConcurrencyMax }, copy));
   return total;
 }
 
@@ -76,9 +76,9 @@ export async function* noting(digests: AsyncIterable<Digest>, hashes: HashSet): 
 export async function storeAll(
   store: Pick<BlobStore, 'writeMany'>,
   blobs: readonly NamedBlob[],
-  part: true | undefined,
+  collectable: true | undefined,
 ): Promise<void> {
-  for (const outcome of await store.writeMany(blobs, { part })) if (outcome instanceof CairnError) throw outcome;
+  for (const outcome of await store.writeMany(blobs, { collectable })) if (outcome instanceof CairnError) throw outcome;
 }
 
 /** Reads from a store. */
@@ -119,10 +119,10 @@ async function* batchesOf(digests: AsyncIterable<Digest> | Iterable<Digest>): As
 }
 
 async function copyBatch(deps: CopyDeps, batch: readonly Digest[]): Promise<Copied> {
-  const { from, to, part, progress, onLost } = deps;
+  const { from, to, collectable, progress, onLost } = deps;
   const stats = await to.stat(
     batch.map(({ hash }) => hash),
-    part ? { held: true } : { kept: true },
+    collectable ? { held: true } : { kept: true },
   );
   const missing = batch.filter((_, index) => stats[index] === undefined);
   const bytes = missing.reduce((sum, { size }) => sum + size, 0);
@@ -136,13 +136,13 @@ async function copyBatch(deps: CopyDeps, batch: readonly Digest[]): Promise<Copi
       if (read instanceof Uint8Array) blobs.push({ digest, bytes: read });
       else onLost(digest, read);
     }
-    await storeAll(to, blobs, part);
+    await storeAll(to, blobs, collectable);
   }
   progress.advance(bytes);
   return { blobs: missing.length, bytes };
 }
 
-async function copyLarge({ from, to, part, signal, onLost }: CopyDeps, digest: Digest): Promise<void> {
+async function copyLarge({ from, to, collectable, signal, onLost }: CopyDeps, digest: Digest): Promise<void> {
   let failed: { readonly error: unknown } | undefined;
   async function* read() {
     try {
@@ -152,7 +152,7 @@ async function copyLarge({ from, to, part, signal, onLost }: CopyDeps, digest: D
       throw error;
     }
   }
-  await to.write(read(), { expect: digest, part, signal }).catch((error: unknown) => {
+  await to.write(read(), { expect: digest, collectable, signal }).catch((error: unknown) => {
     // What the other store says of its own disk is no loss.
     if (failed === undefined) throw error;
     onLost(digest, lossIn(failed.error));

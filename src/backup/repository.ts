@@ -31,7 +31,7 @@ const unfinishedKey = textKey('backup/unfinished');
 const newerKey = textKey('backup/newer');
 
 /** What backups are kept in. */
-export interface PlaceStore {
+export interface RepositoryStore {
   readonly store: BlobStore;
   readonly kv: KvStore;
   /** The blobs that are known to be damaged, which `store.list` leaves out; undefined where none are recorded. */
@@ -45,44 +45,44 @@ export interface PlaceStore {
   close(): Promise<void>;
 }
 
-export interface BackupPlaceDeps extends PlaceStore {
+export interface BackupRepositoryDeps extends RepositoryStore {
   readonly clock: Clock;
   readonly random: Random;
   readonly kinds: DataKinds;
 }
 
-export class BackupPlace {
+export class BackupRepository {
   readonly store: BlobStore;
-  readonly #deps: BackupPlaceDeps;
+  readonly #deps: BackupRepositoryDeps;
   readonly #names: TreeNames;
   /** An earlier run was interrupted, and may have left blobs that no backup needs. */
   #hasLeftovers = false;
 
-  private constructor(deps: BackupPlaceDeps) {
+  private constructor(deps: BackupRepositoryDeps) {
     const { kv } = deps;
     this.store = deps.store;
     this.#deps = deps;
     // Nobody else stores or deletes anything here.
     const retention: Retention = {
       deletedCount: 0,
-      async storing(look, store) {
+      async commitRoot(look, store) {
         await look();
         return store(kv);
       },
       hold: () => () => {},
-      letGo: () => {},
+      release: () => {},
     };
     this.#names = new TreeNames({ ...deps, retention });
   }
 
   /** Closes what it was given if it fails: with `failed_precondition` when the store has other things than backups. */
-  static async open(deps: BackupPlaceDeps): Promise<BackupPlace> {
+  static async open(deps: BackupRepositoryDeps): Promise<BackupRepository> {
     try {
       const isKnown = deps.isForBackups || (await deps.kv.get(ownerKey)) !== undefined;
       if (!isKnown && (await deps.store.usage()).blobs > 0) {
         throw new CairnError('failed_precondition', 'it has blobs of its own, and no backups: name another place');
       }
-      return new BackupPlace(deps);
+      return new BackupRepository(deps);
     } catch (error) {
       await deps.close();
       throw error;
@@ -128,12 +128,12 @@ export class BackupPlace {
 
   /** To be called after the backup was added, and older ones were pruned. Deletes what interrupted runs have left. */
   async finish(): Promise<void> {
-    if (this.#hasLeftovers) await this.deleteLeftovers();
+    if (this.#hasLeftovers) await this.deleteOrphans();
     await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
   }
 
   /** Deletes the blobs that no backup needs, and returns how many. None while a damaged backup may need any blob. */
-  deleteLeftovers(): Promise<number> {
+  deleteOrphans(): Promise<number> {
     return this.#collect().catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
       return 0;
@@ -209,7 +209,7 @@ export class BackupPlace {
   /** Removes backups that the rule does not keep, and all blobs that no other needs. Returns how many backups. */
   async prune(rule: KeepRule, options?: PruneOptions): Promise<number> {
     let count = 0;
-    for (let pruned: number = limits.prunedAtOnceCountMax; pruned === limits.prunedAtOnceCountMax; count += pruned) {
+    for (let pruned: number = limits.prunedPerTxnCountMax; pruned === limits.prunedPerTxnCountMax; count += pruned) {
       pruned = (await this.#names.prune(backupName, rule, options)).length;
     }
     if (count > 0) await this.#collect();
@@ -217,7 +217,7 @@ export class BackupPlace {
   }
 
   /** Removes already what the rule will let go once there is another backup. The newest one stays, whatever the rule says. */
-  async makeRoom(rule: KeepRule): Promise<number> {
+  async makeSpace(rule: KeepRule): Promise<number> {
     for await (const { version } of this.list()) {
       return this.prune(rule, { before: version, next: this.#deps.clock.now() });
     }
@@ -249,7 +249,7 @@ export class BackupPlace {
     };
     for await (const { hash } of allBlobs(store)) {
       if (!needed.has(hash)) unneeded.push(hash);
-      if (unneeded.length >= limits.collectedAtOnceCountMax) await deleteSome();
+      if (unneeded.length >= limits.gcBatchCountMax) await deleteSome();
     }
     await deleteSome();
     await compact();

@@ -3,7 +3,7 @@
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
-import type { NoteStore } from '../base/key-record-store.js';
+import type { KeyRecordStore } from '../base/key-record-store.js';
 import { allRows } from '../meta/all-rows.js';
 import { compareKeys } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -14,12 +14,12 @@ import { type CopyProgress, copyBlobs, noting, readerOf } from './copy-blobs.js'
 import { someOf } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
 import { describeLack, findNeeded, type Lack } from './reachable-set.js';
-import type { Moment } from './snapshot.js';
+import type { BackupSnapshot } from './snapshot.js';
 
 export interface RestoreTarget {
   readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
-  readonly notes: Pick<NoteStore, 'write'>;
+  readonly keyRecords: Pick<KeyRecordStore, 'write'>;
   /** A running server keeps its own accounts, and its own place among others. */
   readonly isRunning: boolean;
   /** Called when the restore is going to change the target. */
@@ -27,7 +27,7 @@ export interface RestoreTarget {
 }
 
 export interface RestoreDeps {
-  readonly moment: Moment;
+  readonly moment: BackupSnapshot;
   readonly kinds: DataKinds;
   /** Has the blobs of the backup. */
   readonly from: Pick<BlobStore, 'open'>;
@@ -51,10 +51,10 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
     lostNames.push(formatHash(hash));
   };
   const copy = { from: readerOf(from), to: to.store, signal, progress, onLost };
-  await copyBlobs({ ...copy, part: undefined }, noting(moment.blobs('kept'), listed));
-  await copyBlobs({ ...copy, part: true }, noting(moment.blobs('parts'), listed));
+  await copyBlobs({ ...copy, collectable: undefined }, noting(moment.blobs('kept'), listed));
+  await copyBlobs({ ...copy, collectable: true }, noting(moment.blobs('parts'), listed));
   for await (const page of pagesOf(allRows(moment.notes))) {
-    await to.notes.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
+    await to.keyRecords.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
   }
   // Names come last, so that nobody finds one whose blobs are not there yet.
   const writer = new TxnWriter(to.kv);
@@ -77,7 +77,7 @@ function damagedInBackup(blobs: readonly string[]): CairnError {
   );
 }
 
-async function refuseOther({ rows }: Moment, key: Uint8Array, value: Uint8Array): Promise<void> {
+async function refuseOther({ rows }: BackupSnapshot, key: Uint8Array, value: Uint8Array): Promise<void> {
   const backedUp = await rows.get(key);
   if (backedUp !== undefined && compareKeys(backedUp.value, value) === 0) return;
   throw new CairnError('failed_precondition', 'there are other names or accounts: a backup is restored where none are');

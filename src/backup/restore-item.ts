@@ -22,7 +22,7 @@ export interface RestoreItemDeps extends RestoreDeps {
  */
 export async function restoreItem(deps: RestoreItemDeps, selection: Selection): Promise<boolean> {
   const { moment, to } = deps;
-  const { rows: ranges = [], notes = [], blobs = [], isSet = false } = selection;
+  const { rows: ranges = [], keyRecords = [], blobs = [], isSet = false } = selection;
   const rows = await rowsIn(moment.rows, ranges);
   if (ranges.length > 0 && rows.length === 0) return false;
   const missing = new Map(rows.map((row) => [keyName(row.key), row]));
@@ -43,7 +43,7 @@ export async function restoreItem(deps: RestoreItemDeps, selection: Selection): 
     for (const part of collectable) if (!(await deps.isNeeded(part.hash))) await copy(deps, [part], undefined);
   }
 
-  if (notes.length > 0) await to.notes.write(notes);
+  if (keyRecords.length > 0) await to.keyRecords.write(keyRecords);
   const added = [...missing.values()];
   for (let at = 0; at < added.length; at += limits.restoredRowsCountMax) {
     const some = added.slice(at, at + limits.restoredRowsCountMax);
@@ -96,10 +96,14 @@ async function take({ moment }: RestoreDeps, folder: 'kept' | 'parts', wanted: M
   return found;
 }
 
-async function copy({ from, to, signal, progress }: RestoreDeps, digests: readonly Digest[], part: true | undefined) {
+async function copy(
+  { from, to, signal, progress }: RestoreDeps,
+  digests: readonly Digest[],
+  collectable: true | undefined,
+) {
   const lost: BlobHash[] = [];
   const onLost = ({ hash }: Digest) => void lost.push(hash);
-  await copyBlobs({ from: readerOf(from), to: to.store, part, signal, progress, onLost }, digests);
+  await copyBlobs({ from: readerOf(from), to: to.store, collectable, signal, progress, onLost }, digests);
   if (lost.length > 0) throw damaged(lost);
 }
 

@@ -12,7 +12,7 @@ import { decodeFileRow, decodeVersionRow, fileKeys } from '../names/file/file-ro
 import { readFile } from '../names/file/read-file.js';
 import { decodeTreeName, decodeVersion, treeNameKeys } from '../names/tree/tree-name-rows.js';
 import { parseTreeReference, type TreeReference } from '../names/tree/tree-reference.js';
-import type { Moment } from './snapshot.js';
+import type { BackupSnapshot } from './snapshot.js';
 
 export interface BackedUpTree {
   readonly name: string;
@@ -31,7 +31,7 @@ export interface BackedUpFile {
 /** The newest version of a tree, or that of a number, as in `docs@3`; undefined if there was none. */
 export async function findTree(
   store: Pick<BlobStore, 'open'>,
-  { rows }: Moment,
+  { rows }: BackupSnapshot,
   text: string,
 ): Promise<BackedUpTree | undefined> {
   const { name, version, before } = referenceIn(text) ?? {};
@@ -60,7 +60,7 @@ function referenceIn(text: string): TreeReference | undefined {
 /** The newest version of the file that had exactly this name, or else that of a number, as in `film@3`. */
 export async function findFile(
   store: Pick<BlobStore, 'open'>,
-  { rows }: Moment,
+  { rows }: BackupSnapshot,
   text: string,
   clock: Clock,
 ): Promise<BackedUpFile | undefined> {
@@ -72,7 +72,7 @@ export async function findFile(
   return { name, size: manifest.bytes, contentType, pieces: () => readFile({ store, manifest, range, budget, clock }) };
 }
 
-async function findVersion(rows: Moment['rows'], text: string) {
+async function findVersion(rows: BackupSnapshot['rows'], text: string) {
   const exact = await rows.get(fileKeys.byName(text));
   if (exact !== undefined) return { ...decodeFileRow(exact.value).latest, name: text };
   const [, name, number] = /^(.+)@([1-9]\d{0,14})$/.exec(text) ?? [];

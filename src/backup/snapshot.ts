@@ -43,7 +43,7 @@ function file(path: string, digest: Digest): FileItem {
   return { kind: 'file', path, digest, executable: false, readonly: false };
 }
 
-export class Moment {
+export class BackupSnapshot {
   readonly #tree: TreeReader;
   /** The metadata. */
   readonly rows: MomentRows;
@@ -57,7 +57,7 @@ export class Moment {
   }
 
   /** Throws `failed_precondition` for a tree that is no backup, or one of a later release. */
-  static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<Moment> {
+  static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
     const read = nodesOf(store);
     const reader = await TreeReader.open(read, tree);
     const about = await reader.find(aboutPath);
@@ -72,11 +72,11 @@ export class Moment {
       for await (const page of digestsIn(reader, folder)) pages.push(page);
       return new MomentRows(store, pages);
     };
-    return new Moment(reader, await rowsIn('metadata'), await rowsIn('notes'));
+    return new BackupSnapshot(reader, await rowsIn('metadata'), await rowsIn('notes'));
   }
 
   get view(): StoreView {
-    return { kv: this.rows, notes: () => allRows(this.notes), standaloneBlobs: () => this.blobs('kept') };
+    return { kv: this.rows, keyRecords: () => allRows(this.notes), standaloneBlobs: () => this.blobs('kept') };
   }
 
   blobs(folder: 'kept' | 'parts'): AsyncGenerator<Digest> {

@@ -21,17 +21,17 @@ import { type BlobReader, type CopyDeps, type CopyProgress, copyBlobs, noting } 
 import { someOf } from './left-out.js';
 import { encodePage, type MetadataRow, pagesOf } from './metadata-pages.js';
 import { describeLack, findNeeded, type Lack } from './reachable-set.js';
-import type { BackupPlace } from './repository.js';
-import { allBlobs, encodeAbout, itemOf, Moment } from './snapshot.js';
+import type { BackupRepository } from './repository.js';
+import { allBlobs, BackupSnapshot, encodeAbout, itemOf } from './snapshot.js';
 import { MomentRows } from './snapshot-rows.js';
 
 /** A running server, as an admin sees it. */
 export interface BackupSource extends BlobReader {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   /** What is noted beside the blobs, in order of keys. */
-  notes(): AsyncIterable<MetadataRow>;
+  keyRecords(): AsyncIterable<MetadataRow>;
   /** All blobs in order of their hashes, or the parts among them. */
-  list(options: { readonly partsOnly: boolean }): AsyncIterable<Digest>;
+  list(options: { readonly collectableOnly: boolean }): AsyncIterable<Digest>;
   /**
    * The blobs that the server knows to be damaged, which `list` leaves out. `vanished` are the standalone blobs of the previous backup
    * that were not listed: a server that does not know of all damage in its cluster is asked about each.
@@ -43,7 +43,7 @@ export interface BackupSource extends BlobReader {
 
 export interface TakeBackupDeps {
   readonly source: BackupSource;
-  readonly place: BackupPlace;
+  readonly place: BackupRepository;
   readonly kinds: DataKinds;
   readonly clock: Pick<Clock, 'now'>;
   /** What this machine is called. */
@@ -99,24 +99,24 @@ async function copyMoment(deps: TakeBackupDeps, cluster: string): Promise<Copied
     return pages;
   };
   const metadata = await storePages(backedUpRows(kinds, source.kv, await currentRevision(source.kv)));
-  const notes = await storePages(source.notes());
+  const keyRecords = await storePages(source.keyRecords());
   const listed = new HashSet();
   const unreadable: BlobHash[] = [];
   const onLost: CopyDeps['onLost'] = ({ hash }, error) => {
     // What is missing was deleted since it was listed.
     if (error !== undefined) unreadable.push(hash);
   };
-  const copy = { from: source, to: store, part: true, signal, progress, onLost } as const;
-  await copyBlobs(copy, noting(source.list({ partsOnly: false }), listed));
+  const copy = { from: source, to: store, collectable: true, signal, progress, onLost } as const;
+  await copyBlobs(copy, noting(source.list({ collectableOnly: false }), listed));
   // Listed last, so that also those are known as parts that were stored meanwhile.
   const listedParts = new HashSet();
-  for await (const { hash } of source.list({ partsOnly: true })) listedParts.add(hash);
+  for await (const { hash } of source.list({ collectableOnly: true })) listedParts.add(hash);
   const present = new HashSet();
   for await (const { hash } of allBlobs(store)) present.add(hash);
   const lacks: Lack[] = [];
   const kv = new MomentRows(store, metadata);
   const needed = await findNeeded({ store, kv, kinds, present, onLack: (lack) => void lacks.push(lack) });
-  for await (const { value } of allRows(new MomentRows(store, notes))) {
+  for await (const { value } of allRows(new MomentRows(store, keyRecords))) {
     // If it is missing, it was evicted, or its key has got another value since.
     const blob = kinds.referenceIn(value);
     if (blob !== undefined) needed.add(blob);
@@ -129,7 +129,7 @@ async function copyMoment(deps: TakeBackupDeps, cluster: string): Promise<Copied
   if (carried.all.length > 0) losses.push(carriedOver(carried.all));
   for (const lack of lacks) losses.push(await describeLack(lack, 'is not backed up as a whole'));
   const about = await made.add(encodeAbout({ version: 1, cluster, taken }));
-  const blobs = { isKept, needed, metadata, notes, about };
+  const blobs = { isKept, needed, metadata, notes: keyRecords, about };
   const root = await buildTree(itemsOf(place, blobs), async (digest, bytes) => void (await made.add(bytes, digest)));
   await made.finish();
   return { tree: root.digest.hash, itemCount: root.itemCount, fileBytes: root.fileBytes, losses };
@@ -161,9 +161,9 @@ async function findDamaged(
 }
 
 /** As far as that backup can be read: its damage must not prevent a new one. */
-async function* standaloneInNewest(place: BackupPlace): AsyncGenerator<Digest> {
+async function* standaloneInNewest(place: BackupRepository): AsyncGenerator<Digest> {
   try {
-    yield* (await Moment.open(place.store, await place.find())).blobs('kept');
+    yield* (await BackupSnapshot.open(place.store, await place.find())).blobs('kept');
   } catch (error) {
     if (!['not_found', 'corrupt', 'invalid_argument', 'failed_precondition'].includes(errorCode(error))) throw error;
   }
@@ -179,7 +179,7 @@ interface BackedUp {
 }
 
 /** In order of their paths. */
-async function* itemsOf({ store }: BackupPlace, { about, isKept, needed, ...pages }: BackedUp) {
+async function* itemsOf({ store }: BackupRepository, { about, isKept, needed, ...pages }: BackedUp) {
   yield itemOf.about(about);
   for await (const digest of allBlobs(store)) if (isKept(digest.hash)) yield itemOf.kept(digest);
   for (const folder of ['metadata', 'notes'] as const) {

@@ -28,7 +28,7 @@ interface Batch {
   leaving: AbortController | undefined;
 }
 
-export class GatheredWrites {
+export class BatchedWrites {
   readonly #write: WriteTogether;
   readonly #later: (send: () => void) => void;
   /** What the next blobs are added to, as long as it has room. All batches together need no limit: the bytes are the writers'. */
@@ -66,11 +66,11 @@ export class GatheredWrites {
 
   #batchFor(count: number, bytes: number): Batch {
     const open = this.#open;
-    const hasRoom =
+    const hasSpace =
       open !== undefined &&
       open.blobs.length + count <= limits.batchItemsCountMax &&
       open.bytes + bytes <= limits.batchWriteBytesMax;
-    if (hasRoom) return open;
+    if (hasSpace) return open;
     const batch: Batch = { blobs: [], writers: [], bytes: 0, waitingCount: 0, leaving: undefined };
     this.#open = batch;
     this.#later(() => this.#send(batch));

@@ -6,7 +6,7 @@
 //     still yields it, so that its undamaged parts can be read; `delete` deletes it, and `usage` counts it;
 //   - the empty blob is always there, cannot be deleted, and is never listed or counted;
 //   - a blob written as a part (of a file, say) can be read like any other. Its writer deletes it when nothing needs it any
-//     more. Written without `part` as well, it is kept for its own sake. A store may treat parts like other blobs;
+//     more. Written without `collectable` as well, it is kept for its own sake. A store may treat parts like other blobs;
 //   - all methods may be called concurrently.
 
 import type { BlobHash, Digest } from './digest.js';
@@ -39,7 +39,7 @@ export interface WriteOptions {
   /** How many bytes will come, where that is known and `expect` does not say it. */
   readonly size?: number | undefined;
   /** The blob is only needed as a part of something else. A blob that is kept for its own sake stays that. */
-  readonly part?: true | undefined;
+  readonly collectable?: true | undefined;
   /**
    * On how many nodes at least the blob must be durable before the answer. A store may wait for more; `failed_precondition`
    * where blobs never are on so many.
@@ -57,7 +57,7 @@ export interface NamedBlob {
 
 export interface WriteManyOptions {
   /** The same as for `write`. The parts stay as long as a hold goes on that the caller has begun. */
-  readonly part?: true | undefined;
+  readonly collectable?: true | undefined;
   /** The same as for `write`. */
   readonly copiesMin?: number | undefined;
   /** Once it is raised, blobs whose write has not begun are answered with `canceled` and leave nothing behind. */
@@ -98,7 +98,7 @@ export interface DeleteOptions {
   /** Also delete blobs that files, uploads, named trees or pins need, in a store that protects those. */
   readonly force?: boolean | undefined;
   /** Leaves blobs alone that are kept for their own sake. */
-  readonly partsOnly?: true | undefined;
+  readonly collectableOnly?: true | undefined;
   /** Asked about each blob when nobody can find it any more. If somebody counts on it, it stays. */
   readonly isHeld?: ((hash: BlobHash) => boolean) | undefined;
 }
@@ -107,7 +107,7 @@ export interface ListOptions {
   /** List only hashes greater than this one. */
   readonly after?: BlobHash | undefined;
   readonly limit: number;
-  readonly partsOnly?: true | undefined;
+  readonly collectableOnly?: true | undefined;
   /** Also what a write that failed has left on some nodes of a cluster. */
   readonly everywhere?: true | undefined;
 }

@@ -79,7 +79,7 @@ export async function unkept<Version extends DatedVersion>(
   const found: Version[] = [];
   for await (const version of newestFirst) {
     if (!keeps(version.storedAt) && version.version < before) found.push(version);
-    if (found.length === limits.prunedAtOnceCountMax) break;
+    if (found.length === limits.prunedPerTxnCountMax) break;
   }
   return found;
 }

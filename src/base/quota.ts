@@ -10,7 +10,7 @@ export interface Quota {
   /** Whether a blob has to stay. Asked when nobody can find it any more, so that nobody can begin to want it. */
   isWanted(hash: BlobHash): boolean;
   /** Undefined when there is room for so many bytes; otherwise resolves when room was made, or none can be. */
-  makeRoom(bytes: number): Promise<void> | undefined;
+  makeSpace(bytes: number): Promise<void> | undefined;
   /** Sets so many bytes aside for a blob that is about to be stored. `no_space` when there is no room for them. */
   take(bytes: number): void;
   /** The blob is stored, and so counted, or it is not. */

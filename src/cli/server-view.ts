@@ -8,7 +8,7 @@ export async function viewOf(client: CairnClient, signal: AbortSignal): Promise<
   const retention = await client.retention();
   return {
     kv: await client.metadata(),
-    notes: () => retention.notes({ signal }),
+    keyRecords: () => retention.notes({ signal }),
     standaloneBlobs: () => keptBlobs(client, signal),
   };
 }

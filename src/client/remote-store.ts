@@ -77,9 +77,9 @@ export class RemoteStore implements BlobStore {
     return this.#client.readBatch(digests);
   }
 
-  async write(source: BlobSource, { part, ...options }: WriteOptions = {}): Promise<WriteResult> {
+  async write(source: BlobSource, { collectable, ...options }: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    const written = await this.#tracked(this.#client.put(source, { ...options, asPart: part }));
+    const written = await this.#tracked(this.#client.put(source, { ...options, asPart: collectable }));
     return { ...written, durability: this.#durability };
   }
 
@@ -93,7 +93,7 @@ export class RemoteStore implements BlobStore {
         blobs.filter((blob) => !isSmall(blob)),
         options,
       ),
-      this.#tracked(this.#client.putSmall(small, { ...options, asParts: options?.part })),
+      this.#tracked(this.#client.putSmall(small, { ...options, asParts: options?.collectable })),
     ]);
     const results = small.map(({ digest }, index) => {
       const existed = outcomes[index]!;
@@ -107,11 +107,11 @@ export class RemoteStore implements BlobStore {
     return this.#client.delete(hashes, options);
   }
 
-  async list({ after, limit, partsOnly }: ListOptions): Promise<Digest[]> {
+  async list({ after, limit, collectableOnly }: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
     const listed: Digest[] = [];
     if (limit === 0) return listed;
-    for await (const digest of this.#client.list({ after, firstCount: limit, partsOnly })) {
+    for await (const digest of this.#client.list({ after, firstCount: limit, partsOnly: collectableOnly })) {
       listed.push(digest);
       if (listed.length === limit) break;
     }

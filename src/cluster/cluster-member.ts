@@ -4,7 +4,7 @@
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import type { StewardCalls } from './coordinator-calls.js';
+import type { CoordinatorCalls } from './coordinator-calls.js';
 import { Stewardship, type StewardshipDeps } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
 import type { ClusterNode, NodeDescription } from './node-rows.js';
@@ -14,7 +14,7 @@ export interface ClusterMemberDeps extends StewardshipDeps {
   readonly nodes: Nodes;
   readonly clock: Clock;
   /** Calls to the node at this address. They must end within seconds. */
-  readonly callOf: (url: string) => StewardCalls;
+  readonly callOf: (url: string) => CoordinatorCalls;
   readonly stats: () => Promise<NodeStats>;
   /** Told why this node cannot take part at present, and undefined when it can again. */
   readonly onTrouble: (error: unknown) => void;
@@ -29,7 +29,7 @@ export interface KnownNode extends ClusterNode {
   readonly heartbeat: Heartbeat | undefined;
 }
 
-export class ClusterMember implements StewardCalls {
+export class ClusterMember implements CoordinatorCalls {
   readonly #deps: ClusterMemberDeps;
   readonly #stewardship: Stewardship;
   readonly #stopping = new AbortController();
@@ -57,7 +57,7 @@ export class ClusterMember implements StewardCalls {
   }
 
   /** The name of the steward; undefined while there is none. */
-  get stewardId(): string | undefined {
+  get coordinatorId(): string | undefined {
     return this.#stewardship.steward?.nodeId || undefined;
   }
 
@@ -147,12 +147,12 @@ export class ClusterMember implements StewardCalls {
   }
 
   /** A heartbeat for the steward, whoever that is. `unavailable` while there is none. */
-  async tellSteward(nodeId: string, stats: NodeStats): Promise<number> {
+  async notifyCoordinator(nodeId: string, stats: NodeStats): Promise<number> {
     const { turn, calls } = this.#steward();
     return calls.heartbeat(turn, nodeId, stats);
   }
 
-  #steward(): { readonly turn: number; readonly calls: StewardCalls } {
+  #steward(): { readonly turn: number; readonly calls: CoordinatorCalls } {
     const { nodes, callOf } = this.#deps;
     if (this.turn !== undefined) return { turn: this.turn, calls: this };
     const { nodeId = '', turn = 0 } = this.#stewardship.steward ?? {};
@@ -225,7 +225,7 @@ export class ClusterMember implements StewardCalls {
     if (!this.#hasJoined && !this.#stopping.signal.aborted) this.#onJoined();
     this.#hasJoined = true;
     if (!this.#standsBack()) await this.#stewardship.look();
-    const pause = await this.tellSteward(nodeId, stats);
+    const pause = await this.notifyCoordinator(nodeId, stats);
     if (this.turn !== undefined) await this.#judge(this.turn);
     return pause;
   }
@@ -233,7 +233,7 @@ export class ClusterMember implements StewardCalls {
   /** Whether another node is to take over first. */
   #standsBack(): boolean {
     const since = this.#stoodBack?.at ?? Number.NEGATIVE_INFINITY;
-    return this.#deps.clock.monotonic() - since < limits.stewardSilenceMillisecondsMax;
+    return this.#deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
   }
 
   /** Writes down what has changed about the nodes. */

@@ -90,7 +90,7 @@ export interface Cluster {
   /** How many online nodes are known to have each blob, at least. */
   copyCount(): number;
   /** Names of the nodes that keep a blob. */
-  keepersOf(blob: BlobHash): readonly string[];
+  replicasOf(blob: BlobHash): readonly string[];
   /** Ends what runs in the background. */
   close(): Promise<void>;
 }

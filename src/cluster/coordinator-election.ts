@@ -51,7 +51,7 @@ export class Stewardship {
   /** The turn of this node; undefined unless it is the steward. */
   get turn(): number | undefined {
     const held = this.#held;
-    const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.stewardSilenceMillisecondsMax;
+    const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
     return isFresh ? held.turn : undefined;
   }
 
@@ -84,7 +84,7 @@ export class Stewardship {
     // A steward of this name is this node before its restart.
     const isRegistered = last !== undefined && rows.get(nodesPrefix + last.nodeId) !== undefined;
     const isVacant = isAlone || !isRegistered || last.nodeId === nodeId;
-    if (!isVacant && now - this.#seen.at < limits.stewardSilenceMillisecondsMax) return;
+    if (!isVacant && now - this.#seen.at < limits.coordinatorSilenceMillisecondsMax) return;
     const turn = (last?.turn ?? 0) + 1;
     const value = encodeSteward({ nodeId, turn });
     const { succeeded } = await kv.txn({ compares: [unchanged(key, row)], success: [{ kind: 'put', key, value }] });

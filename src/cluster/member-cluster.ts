@@ -28,7 +28,7 @@ export interface MemberClusterDeps {
   readonly tasks: Pick<Tasks, 'find' | 'close'>;
   readonly rebalancing: Rebalancing;
   /** Undefined where each node keeps its own blobs alone. */
-  readonly keepers?: Pick<Cluster, 'copyCount' | 'keepersOf'> | undefined;
+  readonly keepers?: Pick<Cluster, 'copyCount' | 'replicasOf'> | undefined;
   /** Of this node, now. */
   readonly stats: () => Promise<NodeStats>;
   /** As `Cluster.refuseWrites`. */
@@ -95,8 +95,8 @@ export class MemberCluster implements Cluster {
     return this.#deps.keepers?.copyCount() ?? 1;
   }
 
-  keepersOf(blob: BlobHash): readonly string[] {
-    return this.#deps.keepers?.keepersOf(blob) ?? [this.#deps.nodeId];
+  replicasOf(blob: BlobHash): readonly string[] {
+    return this.#deps.keepers?.replicasOf(blob) ?? [this.#deps.nodeId];
   }
 
   async close(): Promise<void> {

@@ -59,7 +59,7 @@ export class Tasks {
       const task = decodeTask(value);
       return task.nodeId === nodeId && task.phase !== 'completed';
     });
-    if (left.length > 0) await kv.txn({ success: left.slice(0, limits.tasksWrittenAtOnceCountMax).map(deletion) });
+    if (left.length > 0) await kv.txn({ success: left.slice(0, limits.tasksPerTxnCountMax).map(deletion) });
   }
 
   find(taskId: string): ClusterTask | undefined {
@@ -98,7 +98,7 @@ export class Tasks {
   async #write(): Promise<void> {
     const { kv, clock, onFailed } = this.#deps;
     while (this.#changed.size > 0) {
-      const tasks = [...this.#changed.values()].slice(0, limits.tasksWrittenAtOnceCountMax);
+      const tasks = [...this.#changed.values()].slice(0, limits.tasksPerTxnCountMax);
       for (const { taskId } of tasks) this.#changed.delete(taskId);
       await kv.txn({ success: [...tasks.map(put), ...this.#forgotten(tasks)] }).catch(onFailed);
       await sleep(clock, limits.progressReportMilliseconds, this.#stopping.signal);
@@ -113,7 +113,7 @@ export class Tasks {
       .map(({ key, value }) => ({ key, task: decodeTask(value) }))
       .filter(({ task }) => task.phase === 'completed' && !written.some(({ taskId }) => taskId === task.taskId))
       .sort((a, b) => a.task.changedAt - b.task.changedAt);
-    const excess = Math.min(rows.length - limits.recoveryTasksCountMax, limits.tasksWrittenAtOnceCountMax);
+    const excess = Math.min(rows.length - limits.recoveryTasksCountMax, limits.tasksPerTxnCountMax);
     return ended.slice(0, Math.max(0, excess)).map(deletion);
   }
 }

@@ -136,7 +136,7 @@ const key: DataKind = {
   prefixes: [],
   referenceIn: (note) => decodeReference(note)?.blob?.hash,
   async *list(store) {
-    for await (const { value } of store.notes()) {
+    for await (const { value } of store.keyRecords()) {
       const reference = decodeReference(value);
       if (reference?.blob !== undefined) yield `${reference.namespace}/${reference.key}`;
     }
@@ -149,14 +149,14 @@ const alias: DataKind = {
   evictable: true,
   prefixes: [],
   async *list(store) {
-    for await (const note of store.notes()) if (!isReference(note.value.length)) yield hashHex(toHash(note.key));
+    for await (const note of store.keyRecords()) if (!isReference(note.value.length)) yield hashHex(toHash(note.key));
   },
   async select(store, name) {
     const hash = hashIn(name);
     if (hash === undefined) return undefined;
-    for await (const note of store.notes()) {
+    for await (const note of store.keyRecords()) {
       if (Buffer.compare(note.key, hash) !== 0 || isReference(note.value.length)) continue;
-      return { notes: [{ key: hash, bytes: note.value }], blobs: [decodeTarget(note.value).hash] };
+      return { keyRecords: [{ key: hash, bytes: note.value }], blobs: [decodeTarget(note.value).hash] };
     }
     return undefined;
   },

@@ -1,6 +1,6 @@
 // Drains ports: they accept nothing new, calls under way have some time to end, and the rest is broken off.
 
-import type { Port } from '../api/listener/protocol-listener.js';
+import type { ProtocolListener } from '../api/listener/protocol-listener.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -10,7 +10,7 @@ const stepMilliseconds = 20;
 
 /** Resolves when no connection is left. Calls under way have so many milliseconds, and a moment to answer `unavailable`. */
 export async function drainPorts(
-  ports: readonly Port[],
+  ports: readonly ProtocolListener[],
   shutdown: AbortController,
   clock: Clock,
   milliseconds: number,

@@ -2,7 +2,7 @@
 // connections close, and the main thread starts another in its place.
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { createPort, type Port } from '../api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { sleep, systemClock } from '../base/clock.js';
 import type { BlobHash } from '../base/digest.js';
 import { assert } from '../base/errors.js';
@@ -21,7 +21,7 @@ import { drainPorts } from './drain.js';
 import { openTracing, tracedListeners } from './open/open-tracing.js';
 import { ThreadLink, toPlainError } from './threads/channel.js';
 import { Forwarder } from './threads/forwarder.js';
-import { LinkedOwnStore } from './threads/local-replica-proxy.js';
+import { LocalReplicaProxy } from './threads/local-replica-proxy.js';
 import { receiveSockets } from './threads/socket-pipe.js';
 import { linkedOwner } from './threads/store-proxy.js';
 
@@ -46,7 +46,7 @@ async function run(start: WorkerStart): Promise<void> {
   const logger = createLogger(config.logLevel);
   const tracing = await openTracing({ config, logger, clock, random });
   const tracer = tracing?.tracer;
-  const ports: Port[] = [];
+  const ports: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
   let copies: WorkerCopies | undefined;
   assert(parentPort !== null, 'a face worker is a thread');
@@ -74,7 +74,7 @@ async function run(start: WorkerStart): Promise<void> {
   const { directory, temporaryPrefix } = shared;
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
   const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
-  const own = config.cluster === undefined ? store : new LinkedOwnStore(store, owner, numbers);
+  const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, owner, numbers);
   const composition = composeWorker({
     config,
     name: String(index + 1),
@@ -94,7 +94,7 @@ async function run(start: WorkerStart): Promise<void> {
     tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const [at, address] of config.listen.entries()) {
       const forwarder = new Forwarder({ path: tunnels[at]!, clock, logger, anonymous: composition.anonymous });
-      const port = createPort({
+      const port = createProtocolListener({
         ...tracedListeners(composition.listenersFor(address, forwarder), tracer),
         tls: tls?.end,
         clock,

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { Accounts } from '../api/auth/accounts.js';
 import { createListener, type Listener } from '../api/listener/acceptor.js';
 import { isLoopback } from '../api/listener/origin-check.js';
-import { createPort, type Port } from '../api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -40,7 +40,7 @@ export interface RunningServer {
 /** What has to be stopped, as far as it was started. */
 interface Stopping {
   readonly composition: Composition;
-  readonly ports: readonly Port[];
+  readonly ports: readonly ProtocolListener[];
   readonly clock: Clock;
   readonly tracing: Tracing | undefined;
   workers?: FaceWorkers;
@@ -58,7 +58,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
   refuseGateways(config);
   const clock = systemClock;
   const logger = createLogger(config.logLevel);
-  const ports: Port[] = [];
+  const ports: ProtocolListener[] = [];
   // Workers count the connections of clients. With workers, all connections to the owner's ports come from them.
   const connections = () => (config.workers > 0 ? 0 : ports.reduce((sum, port) => sum + port.connections(), 0));
   const workerSnapshots = async () => (await stopping.workers?.snapshots()) ?? [];
@@ -95,7 +95,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     if (config.workers === 0) tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const address of config.listen) {
       const answering = tracedListeners(composition.listenersFor(address), tracing?.tracer);
-      ports.push(createPort({ ...answering, tls: tls?.end, clock, logger }));
+      ports.push(createProtocolListener({ ...answering, tls: tls?.end, clock, logger }));
     }
     if (config.workers > 0) {
       // What makes no sense was logged once.

@@ -50,7 +50,7 @@ async function copyTo(to: MemoryStore) {
   }
   const progress = { expect: () => {}, advance: () => {} };
   const onLost = ({ size }: Digest, error: CairnError | undefined) => lost.push([size, error?.code]);
-  await copyBlobs({ from: failingReader(), to, part: true, progress, onLost }, all());
+  await copyBlobs({ from: failingReader(), to, collectable: true, progress, onLost }, all());
   return lost;
 }
 

@@ -27,10 +27,10 @@ async function fill({ files, names, pins, numbered, store, plain }: Original) {
   const { fileId, manifest } = await files.upload('film', film.subarray(5000));
   await pins.add({ name: 'release', blob: manifest, kind: 'file' }, present);
   await store.write(Buffer.from('alone'));
-  await plain.write(Buffer.from('in the tree'), { part: true });
+  await plain.write(Buffer.from('in the tree'), { collectable: true });
   const nodes: Promise<unknown>[] = [];
   const items = [file('a', 'in the tree'), file('b', '')];
-  const { digest } = await buildTree(items, (_, bytes) => void nodes.push(plain.write(bytes, { part: true })));
+  const { digest } = await buildTree(items, (_, bytes) => void nodes.push(plain.write(bytes, { collectable: true })));
   await Promise.all(nodes);
   await names.set({ name: 'docs', tree: digest.hash, host: '', itemCount: 2, fileBytes: 11 }, present);
   await numbered.write(7n, undefined, Buffer.from('block'));
@@ -114,7 +114,7 @@ it('leaves out parts that are stored while it copies, and that nothing needs yet
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async *list(options) {
-      if (!options.partsOnly) await original.plain.write(Buffer.from('on its way'), { part: true });
+      if (!options.collectableOnly) await original.plain.write(Buffer.from('on its way'), { collectable: true });
       yield* source.list(options);
     },
   });
@@ -157,10 +157,10 @@ it('copies only what is new, and lets go what only removed backups need', async 
   expect(await versions()).toEqual([3, 2, 1]);
   const { bytes } = await place.store.usage();
   // With the next one there will be three.
-  expect(await place.makeRoom({ last: 3 })).toBe(1);
+  expect(await place.makeSpace({ last: 3 })).toBe(1);
   expect(await versions()).toEqual([3, 2]);
   expect(await place.prune({ last: 1 })).toBe(1);
-  expect(await place.makeRoom({ last: 1 })).toBe(0);
+  expect(await place.makeSpace({ last: 1 })).toBe(0);
   expect(await versions()).toEqual([3]);
   expect((await place.store.usage()).bytes).toBeLessThan(bytes - 30_000);
   expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));

@@ -1,7 +1,7 @@
 // Who writes together with others fares as if alone.
 
 import { expect, it } from 'vitest';
-import { GatheredWrites } from '../../src/base/batched-writes.js';
+import { BatchedWrites } from '../../src/base/batched-writes.js';
 import type { NamedBlob, WriteResult } from '../../src/base/blob-store.js';
 import { emptyDigest, toDigest } from '../../src/base/digest.js';
 import { CairnError } from '../../src/base/errors.js';
@@ -13,7 +13,7 @@ const refusal = new CairnError('no_space', 'no room for this one');
 
 it('gives each writer the answers for its own blobs, of which a message has room for some', async () => {
   const sent: number[] = [];
-  const writes = new GatheredWrites(async (blobs) => {
+  const writes = new BatchedWrites(async (blobs) => {
     sent.push(blobs.length);
     return blobs.map((blob) => (blob.bytes.length === 3 ? refusal : resultOf(blob)));
   });
@@ -31,7 +31,7 @@ it('gives each writer the answers for its own blobs, of which a message has room
 
 it('goes on until no writer wants an answer', async () => {
   let ended: AbortSignal | undefined;
-  const writes = new GatheredWrites((_, signal) => {
+  const writes = new BatchedWrites((_, signal) => {
     ended = signal;
     return new Promise(() => {});
   });

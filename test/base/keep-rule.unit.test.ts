@@ -65,12 +65,12 @@ it('takes the time before 1970 as well as any other', () => {
 });
 
 it('finds what goes in groups, each of which begins where the last one ended', async () => {
-  const count = limits.prunedAtOnceCountMax + 10;
+  const count = limits.prunedPerTxnCountMax + 10;
   async function* versions() {
     for (let version = count; version > 0; version--) yield { version, storedAt: version };
   }
   const first = await unkept(versions(), { last: 3 });
-  expect([first.length, first[0]!.version]).toEqual([limits.prunedAtOnceCountMax, count - 3]);
+  expect([first.length, first[0]!.version]).toEqual([limits.prunedPerTxnCountMax, count - 3]);
   const rest = await unkept(versions(), { last: 3 }, first.at(-1)!.version);
   expect(rest.map(({ version }) => version)).toEqual([7, 6, 5, 4, 3, 2, 1]);
 });

@@ -51,29 +51,29 @@ describe('answers that carry the most they may', () => {
   ])('fit: %s', (_, item) => {
     const all = { item, count: limits.digestsPerRequestCountMax };
     const negotiated = bytesWith(NegotiateBlobsResponseSchema, all, (missingBlobDigests) => ({ missingBlobDigests }));
-    expect(negotiated).toBeLessThanOrEqual(limits.answerBytesMax);
+    expect(negotiated).toBeLessThanOrEqual(limits.responseBytesMax);
     const found = bytesWith(FindMissingResponseSchema, all, (missing) => ({ missing }));
-    expect(found).toBeLessThanOrEqual(limits.answerBytesMax);
+    expect(found).toBeLessThanOrEqual(limits.responseBytesMax);
   });
 
   it('fit: the longest page of a list', () => {
     const page = { item: digest, count: limits.listPageCountMax };
     const rest = { nextPageToken: 'x'.repeat(256), totalCount: 2n ** 62n };
     const listed = bytesWith(ListResponseSchema, page, (digests) => ({ digests, ...rest }));
-    expect(listed).toBeLessThanOrEqual(limits.answerBytesMax);
+    expect(listed).toBeLessThanOrEqual(limits.responseBytesMax);
   });
 
   const count = limits.batchItemsCountMax;
   it('fit: stats with a path each', () => {
     const item = { hash: digest.blake3, sizeBytes: digest.sizeBytes, localPath: `/${'x'.repeat(255)}` };
     const stats = bytesWith(StatResponseSchema, { item, count }, (items) => ({ items }));
-    expect(stats).toBeLessThanOrEqual(limits.answerBytesMax);
+    expect(stats).toBeLessThanOrEqual(limits.responseBytesMax);
   });
 
   it('fit: a batch that was refused item by item', () => {
     const item = { digest, status: { code: 8, message: 'x'.repeat(200) } };
     const refused = bytesWith(BatchReadResponseSchema, { item, count }, (items) => ({ items }));
-    expect(refused).toBeLessThanOrEqual(limits.answerBytesMax);
+    expect(refused).toBeLessThanOrEqual(limits.responseBytesMax);
   });
 });
 
@@ -105,7 +105,7 @@ describe('relations', () => {
     expect(limits.packedBlobBytesMax).toBeLessThanOrEqual(limits.groupCommitBytesMax);
     expect(limits.groupCommitBytesMax).toBeLessThanOrEqual(limits.appendQueueBytesMax);
     expect(limits.groupCommitBytesMax).toBeLessThanOrEqual(limits.segmentBytesTarget);
-    expect(limits.readBytesMax).toBeLessThan(limits.answerBytesMax);
+    expect(limits.readBytesMax).toBeLessThan(limits.responseBytesMax);
     expect(() => toDigest(toHash(new Uint8Array(32)), limits.blobBytesMax)).not.toThrow();
   });
 
@@ -116,7 +116,7 @@ describe('relations', () => {
   it('hold between client and server', () => {
     expect(limits.spoolBufferBytes).toBeGreaterThanOrEqual(limits.packedBlobBytesMax);
     expect(limits.negotiateCountMax).toBeLessThanOrEqual(limits.digestsPerRequestCountMax);
-    expect(limits.batchReadBytesMax).toBeLessThan(limits.answerBytesMax);
+    expect(limits.batchReadBytesMax).toBeLessThan(limits.responseBytesMax);
     expect(limits.uploadChunkBytes).toBeLessThan(limits.requestMessageBytesMax);
   });
 });

@@ -28,7 +28,7 @@ interface Sample {
 }
 
 interface Held extends Sample {
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
 }
 
 function samplesOf(random: SeededRandom): Sample[] {
@@ -75,8 +75,11 @@ async function disturb(
   if (choice === 3 && !subject.cancelIsFinal) return;
   const pieces = randomSplit(random, bytes, bytes.length >> 1 || 1);
   if (choice <= 1) {
-    const part = random.chance(0.3) || undefined;
-    await store.write(choice === 0 ? bytes : piecesOf(pieces), { part, ...(random.chance(0.5) && { expect: digest }) });
+    const collectable = random.chance(0.3) || undefined;
+    await store.write(choice === 0 ? bytes : piecesOf(pieces), {
+      collectable,
+      ...(random.chance(0.5) && { expect: digest }),
+    });
   } else if (choice === 2) {
     await store.delete([digest.hash]);
   } else if (choice === 3) {
@@ -157,16 +160,16 @@ class ModelRun {
     const source = random.chance(0.5)
       ? sample.bytes
       : piecesOf(randomSplit(random, sample.bytes, random.between(1, 100_000) + (sample.bytes.length >> 6)));
-    const part = random.chance(0.4) || undefined;
+    const collectable = random.chance(0.4) || undefined;
     const result = random.chance(0.2)
-      ? (await this.#store.writeMany([sample], { part }))[0]!
-      : await this.#store.write(source, { part, ...(random.chance(0.5) && { expect: sample.digest }) });
+      ? (await this.#store.writeMany([sample], { collectable }))[0]!
+      : await this.#store.write(source, { collectable, ...(random.chance(0.5) && { expect: sample.digest }) });
     if (result instanceof Error) throw result;
     const held = this.#model.get(hex);
-    const existed = held !== undefined && (part || !held.part) === true;
+    const existed = held !== undefined && (collectable || !held.collectable) === true;
     expect(result.existed).toBe(existed);
     expect(hashHex(result.digest.hash)).toBe(hex);
-    if (!existed) this.#model.set(hex, { ...sample, part });
+    if (!existed) this.#model.set(hex, { ...sample, collectable });
   }
 
   /** Wrong bytes for a blob that is not there, or a source that breaks: no trace either way. */
@@ -183,10 +186,10 @@ class ModelRun {
     const count = this.random.between(1, 4);
     const chosen = [...this.#samples].sort(() => this.random.below(3) - 1).slice(0, count);
     const hexes = chosen.map(({ digest }) => hashHex(digest.hash));
-    const partsOnly = this.#maybe();
-    const want = hexes.map((hex) => this.#has(hex, partsOnly));
+    const collectableOnly = this.#maybe();
+    const want = hexes.map((hex) => this.#has(hex, collectableOnly));
     const hashes = chosen.map(({ digest }) => digest.hash);
-    expect(await this.#store.delete(hashes, { partsOnly })).toEqual(want);
+    expect(await this.#store.delete(hashes, { collectableOnly })).toEqual(want);
     for (const [i, hex] of hexes.entries()) if (want[i]) this.#model.delete(hex);
   }
 
@@ -194,9 +197,9 @@ class ModelRun {
     return this.random.chance(0.4) || undefined;
   }
 
-  #has(hex: string, partsOnly: true | undefined): boolean {
+  #has(hex: string, collectableOnly: true | undefined): boolean {
     const held = this.#model.get(hex);
-    return held !== undefined && (held.part || !partsOnly) === true;
+    return held !== undefined && (held.collectable || !collectableOnly) === true;
   }
 
   async #read(sample: Sample, hex: string): Promise<void> {
@@ -235,7 +238,7 @@ class ModelRun {
     const kept = this.#maybe();
     const want = asked.map(({ hash }) => {
       const held = this.#model.get(hashHex(hash));
-      return kept && held?.part ? undefined : held?.digest.size;
+      return kept && held?.collectable ? undefined : held?.digest.size;
     });
     const hashes = asked.map(({ hash }) => hash);
     const stats = await this.#store.stat(hashes, { kept });
@@ -249,9 +252,9 @@ class ModelRun {
     const after = this.random.chance(0.5) ? toHash(this.random.bytes(32)) : undefined;
     const limit = this.random.between(1, 40);
     const from = after === undefined ? '' : hashHex(after);
-    const partsOnly = this.#maybe();
-    const want = [...this.#model.keys()].filter((hex) => hex > from && this.#has(hex, partsOnly)).sort();
-    const listed = await this.#store.list({ after, limit, partsOnly });
+    const collectableOnly = this.#maybe();
+    const want = [...this.#model.keys()].filter((hex) => hex > from && this.#has(hex, collectableOnly)).sort();
+    const listed = await this.#store.list({ after, limit, collectableOnly });
     expect(listed.map(({ hash }) => hashHex(hash))).toEqual(want.slice(0, limit));
     for (const { hash, size } of listed) expect(size).toBe(this.#model.get(hashHex(hash))?.digest.size);
   }

@@ -31,7 +31,7 @@ async function fates(store: BlobStore, blobs: readonly NamedBlob[], signal?: Abo
 
 export function writeManyTests(subject: StoreUnderTest): void {
   itOn(subject, 'keeps blobs of all sizes, and answers in order', async ({ store }) => {
-    const sizes = [1, 0, 1000, large, 1024, 2048, limits.gatheredPayloadBytesMax, limits.gatheredPayloadBytesMax + 1];
+    const sizes = [1, 0, 1000, large, 1024, 2048, limits.coalescedPayloadBytesMax, limits.coalescedPayloadBytesMax + 1];
     const blobs = [...sizes, limits.packedBlobBytesMax, 300_000, 31].map((size) => named(size));
     const answers = await store.writeMany(blobs);
     expect(answers).toHaveLength(blobs.length);

@@ -29,7 +29,7 @@ export function answerSizesSuite(face: Face, caller: () => WireCaller): void {
   it('BatchRead keeps to the size of an answer', async () => {
     const blobs = await Promise.all([1, 2, 3].map(() => caller().stored(freshBlob(1_000_000))));
     const small = await caller().stored(freshBlob(100));
-    const large = await caller().stored(freshBlob(limits.answerBytesMax));
+    const large = await caller().stored(freshBlob(limits.responseBytesMax));
     const { items } = await caller().blobs.batchRead({
       digests: [large, ...blobs, ...blobs, small].map(({ message }) => message),
     });

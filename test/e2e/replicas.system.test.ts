@@ -10,7 +10,7 @@ import { connect } from '../../src/client/connect.js';
 import { encodeSettings, settingsKey } from '../../src/cluster/settings.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { textKey } from '../../src/meta/keys.js';
-import { decodePlacement, groupOf, placementKey } from '../../src/store/replicated/placement/placement.js';
+import { decodePlacement, partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { startCairnServer } from '../support/cairn-process.js';
 import { withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
@@ -52,7 +52,7 @@ async function areSettled(urls: readonly string[], blobs?: readonly Uint8Array[]
     const row = await (await client.metadata()).get(textKey(placementKey));
     if (row === undefined) return false;
     const placement = decodePlacement(row.value);
-    const groups = blobs?.map((bytes) => placement.groups[groupOf(placement, digestBlob(bytes).hash)]!);
+    const groups = blobs?.map((bytes) => placement.groups[partitionOf(placement, digestBlob(bytes).hash)]!);
     return (groups ?? placement.groups).every(({ replicas, joining }) => replicas.length === 3 && joining.length === 0);
   };
   try {

@@ -26,7 +26,7 @@ import { type CheckedBlobs, checkBlobs } from '../../src/store/cas/fsck/check-bl
 import { loadTable } from '../../src/store/cas/rows/table-file.js';
 import { emptyScrubRecord, scrubFile } from '../../src/store/cas/scrub-record.js';
 import { readStoreId } from '../../src/store/cas/store-file.js';
-import { sharePromises } from '../../src/store/gc/leases.js';
+import { shareLeases } from '../../src/store/gc/leases.js';
 import { serveDirectory } from '../support/full-store.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
@@ -44,7 +44,7 @@ const film = seededRandom(1).bytes(65_537);
 const letter = seededRandom(2).bytes(100);
 const deleted = Buffer.from('to be deleted');
 /** As many as the ends of promises of a server, but for their number, since one checksum covers all of them. */
-const promiseCellsCount = 64;
+const leaseCellsCount = 64;
 
 /** Bytes in the log that nobody can ask for any more. The first of two copies is meant. */
 const dead: readonly { readonly bytes: Uint8Array; readonly reason: string }[] = [
@@ -82,7 +82,7 @@ beforeAll(async () => {
     await client.put(letter.subarray(1));
     client.close();
   });
-  await savePromises(data, sharePromises(60, promiseCellsCount));
+  await savePromises(data, shareLeases(60, leaseCellsCount));
   await scrubFile(fs, data).write(emptyScrubRecord);
   await writeOutboard();
   blobs = await check(() => {});
@@ -118,7 +118,7 @@ const finders: readonly { readonly files: RegExp; readonly finds: (at: number) =
   { files: /^metadata-known$/, finds: () => isCorrupt(() => knownMetadataFile(data).read()) },
   { files: /^metadata-reached$/, finds: async () => readReachedRevision(data) === undefined },
   { files: /^scrub$/, finds: () => isCorrupt(() => scrubFile(fs, data).read()) },
-  { files: /^promises$/, finds: async () => (await readPromises(data, promiseCellsCount)) === undefined },
+  { files: /^promises$/, finds: async () => (await readPromises(data, leaseCellsCount)) === undefined },
   { files: /^table\.clean$/, finds: async () => (await loadTable(fs, join(data, 'table.clean'))) === undefined },
   { files: /^index\//, finds: async () => (await checkLevelFiles(join(data, 'index'), true)).length > 0 },
   { files: /^meta\//, finds: async () => (await checkLevelFiles(join(data, 'meta'), true)).length > 0 },

@@ -48,7 +48,7 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     kv = await LevelKv.open({
       directory: join(data, 'meta'),
       nodeId: 'test',
-      level: { makeRoom: () => store.makeRoom() },
+      level: { makeSpace: () => store.makeSpace() },
     });
   }
 

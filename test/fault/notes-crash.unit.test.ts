@@ -21,7 +21,7 @@ const keys = Array.from({ length: 6 }, (_, index) => digestBlob(Buffer.from(`key
 const nothing = 'nothing';
 
 async function valuesOf({ store }: Machine): Promise<string[]> {
-  return (await store.notes.read(keys)).map((bytes) => (bytes ? Buffer.from(bytes).toString() : nothing));
+  return (await store.keyRecords.read(keys)).map((bytes) => (bytes ? Buffer.from(bytes).toString() : nothing));
 }
 
 class NoteLedger {
@@ -59,11 +59,11 @@ async function act(machine: Machine, ledger: NoteLedger, random: SeededRandom): 
   if (dice < 5) {
     const value = `value ${++written}`;
     const end = ledger.begin(key, value);
-    await machine.store.notes.write([{ key: keys[key]!, bytes: Buffer.from(value) }]);
+    await machine.store.keyRecords.write([{ key: keys[key]!, bytes: Buffer.from(value) }]);
     end();
   } else if (dice < 6) {
     const end = ledger.begin(key, nothing);
-    await machine.store.notes.delete([keys[key]!]);
+    await machine.store.keyRecords.delete([keys[key]!]);
     end();
   } else if (dice < 8) {
     const { digest, bytes } = random.pick(blobs.slice(0, 12));

@@ -14,15 +14,15 @@ import { type Disk, Machine } from './machine.js';
 
 /** Files of the log wait before each write for as long as the gate is shut, then may find the disk full. */
 class GatedFileSystem extends FaultFileSystem {
-  #gate: Promise<void> | undefined;
+  #authorizer: Promise<void> | undefined;
   waiting = 0;
 
   /** The answer opens the gate again. */
   shut(failure?: CairnError): () => void {
     let open = () => {};
-    this.#gate = new Promise((resolve, reject) => {
+    this.#authorizer = new Promise((resolve, reject) => {
       open = () => {
-        this.#gate = undefined;
+        this.#authorizer = undefined;
         if (failure === undefined) resolve();
         else reject(failure);
       };
@@ -35,7 +35,7 @@ class GatedFileSystem extends FaultFileSystem {
     if (!path.endsWith('.log')) return file;
     const write: OpenFile['write'] = async (pieces, position) => {
       this.waiting++;
-      await this.#gate;
+      await this.#authorizer;
       return file.write(pieces, position);
     };
     return { ...file, write };

@@ -1,7 +1,7 @@
 // Damaged frames into a port: whoever sends them is refused, and everybody else is answered.
 
 import { afterAll, beforeAll, expect } from 'vitest';
-import { createPort, type Port } from '../../src/api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../../src/api/listener/protocol-listener.js';
 import { frameFlags, frameTypes } from '../../src/lib/http2/protocol.js';
 import { itRandom } from '../support/it-random.js';
 import { randomSplit } from '../support/random.js';
@@ -9,12 +9,12 @@ import { data, frame, numbers, preface, RawHttp2, request, setting } from '../su
 import { portParts } from '../support/stream-memory.js';
 import { mutateBytes } from './fuzzing.js';
 
-let port: Port;
+let port: ProtocolListener;
 let number: number;
 const memory = portParts();
 
 beforeAll(async () => {
-  port = createPort({
+  port = createProtocolListener({
     handler: (received, response) => void received.pipe(response),
     ...memory,
   });

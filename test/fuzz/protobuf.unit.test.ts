@@ -99,11 +99,11 @@ itAgrees('a batch of blobs', async (random) => {
   const batch = await decodeBatchWrite(bytes, () => undefined);
   if (batch === undefined) return false;
   const { items, asParts, copiesMin } = fromBinary(BatchWriteRequestSchema, bytes);
-  expect([batch.blobs.map(({ digest, bytes }) => [described(() => digest), bytes]), batch.part === true, 0]).toEqual([
-    items.map(({ digest, data }) => [described(() => fromDigestMessage(digest)), data]),
-    asParts,
-    copiesMin,
-  ]);
+  expect([
+    batch.blobs.map(({ digest, bytes }) => [described(() => digest), bytes]),
+    batch.collectable === true,
+    0,
+  ]).toEqual([items.map(({ digest, data }) => [described(() => fromDigestMessage(digest)), data]), asParts, copiesMin]);
   return true;
 });
 

@@ -174,10 +174,10 @@ describe('changes', () => {
 describe('compaction beside a slow reader', () => {
   /** Reads of values wait until they are let go. */
   class SlowRowDb extends ForgetfulRowDb {
-    gate: Promise<void> | undefined;
+    authorizer: Promise<void> | undefined;
 
     override async getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
-      if (keys.some(([prefix]) => prefix === 'v'.charCodeAt(0))) await this.gate;
+      if (keys.some(([prefix]) => prefix === 'v'.charCodeAt(0))) await this.authorizer;
       return super.getMany(keys);
     }
   }
@@ -193,7 +193,7 @@ describe('compaction beside a slow reader', () => {
     const state = await KvState.open(db);
     await state.apply(puts(3));
     let open = () => {};
-    db.gate = new Promise((resolve) => {
+    db.authorizer = new Promise((resolve) => {
       open = resolve;
     });
     const changes = state.changes(state.revision, spanOf(everyKey));

@@ -53,7 +53,7 @@ export async function fillDisk(operator: Operator, server: ServerProcess): Promi
   });
   await operator.expectUnwell('a disk is full');
   await meanwhile(operator);
-  server.disk.makeRoom();
+  server.disk.makeSpace();
   await operator.untilWell();
 }
 

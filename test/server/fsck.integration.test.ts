@@ -16,7 +16,7 @@ import { fsck } from '../../src/server/offline/fsck/fsck.js';
 import { savePromises } from '../../src/server/open/leases-file.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Outboards } from '../../src/store/cas/outboards/outboards.js';
-import { sharePromises } from '../../src/store/gc/leases.js';
+import { shareLeases } from '../../src/store/gc/leases.js';
 import { fillStore, film, letter, serveDirectory } from '../support/full-store.js';
 import { openStoreIn } from '../support/local-store.js';
 import { seededRandom } from '../support/random.js';
@@ -106,7 +106,7 @@ it('names a damaged blob, and what needs it', async () => {
 it('does not take a damaged note for a blob that could be stored again', async () => {
   const key = digestBlob(Buffer.from('a key')).hash;
   const store = await openStoreIn(data);
-  await store.notes.write([{ key, bytes: Buffer.from('its value') }]);
+  await store.keyRecords.write([{ key, bytes: Buffer.from('its value') }]);
   await store.close();
   expect(await check()).toEqual([]);
   const name = (await readdir(join(data, 'log'))).sort().at(-1)!;
@@ -134,7 +134,7 @@ it('makes anew what can be derived, when it is told to', async () => {
 });
 
 it('finds out that the promises of a cache are damaged', async () => {
-  await savePromises(data, sharePromises(60));
+  await savePromises(data, shareLeases(60));
   expect(await check()).toEqual([]);
   await flip('promises', 20);
   expect(await check(true)).toEqual([expect.objectContaining({ where: 'promises', isDerived: true })]);

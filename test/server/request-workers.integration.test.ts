@@ -380,7 +380,7 @@ async function withParts(body: (deps: Omit<FaceWorkersDeps, 'onFailure'>) => Pro
             upload: () => Promise.reject(new Error('there are no files')),
             hold: () => () => {},
           },
-          gate: openGate,
+          authorizer: openGate,
           admit: () => everybody,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
           copies: undefined,

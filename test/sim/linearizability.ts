@@ -24,12 +24,12 @@ export interface HistoryOperation {
   readonly returned: number | undefined;
 }
 
-interface Moment {
+interface BackupSnapshot {
   readonly at: number;
   readonly isReturn: boolean;
   readonly operation: number;
-  previous: Moment | undefined;
-  next: Moment | undefined;
+  previous: BackupSnapshot | undefined;
+  next: BackupSnapshot | undefined;
 }
 
 /** The register after an operation that met `value`; undefined when the operation cannot have met it. */
@@ -49,7 +49,7 @@ export function isLinearizable(history: readonly HistoryOperation[]): boolean {
   const head = momentsOf(operations);
   const taken = new Uint32Array(Math.ceil(operations.length / 32));
   const tried = new Set<string>();
-  const path: { readonly call: Moment; readonly value: RegisterValue }[] = [];
+  const path: { readonly call: BackupSnapshot; readonly value: RegisterValue }[] = [];
   const returnOf = returnsOf(head);
   let value: RegisterValue;
   let moment = head.next;
@@ -85,15 +85,15 @@ export function isLinearizable(history: readonly HistoryOperation[]): boolean {
 }
 
 /** Links all calls and returns in order of time, calls first. The first element of the list is an empty one. */
-function momentsOf(operations: readonly HistoryOperation[]): Moment {
-  const moments: Moment[] = [];
+function momentsOf(operations: readonly HistoryOperation[]): BackupSnapshot {
+  const moments: BackupSnapshot[] = [];
   operations.forEach(({ called, returned }, operation) => {
     const blank = { operation, previous: undefined, next: undefined };
     moments.push({ at: called, isReturn: false, ...blank });
     if (returned !== undefined) moments.push({ at: returned, isReturn: true, ...blank });
   });
   moments.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn));
-  const head: Moment = { at: 0, isReturn: false, operation: -1, previous: undefined, next: undefined };
+  const head: BackupSnapshot = { at: 0, isReturn: false, operation: -1, previous: undefined, next: undefined };
   let last = head;
   for (const moment of moments) {
     last.next = moment;
@@ -103,31 +103,31 @@ function momentsOf(operations: readonly HistoryOperation[]): Moment {
   return head;
 }
 
-function returnsOf(head: Moment): Map<number, Moment> {
-  const returns = new Map<number, Moment>();
+function returnsOf(head: BackupSnapshot): Map<number, BackupSnapshot> {
+  const returns = new Map<number, BackupSnapshot>();
   for (let at = head.next; at !== undefined; at = at.next) if (at.isReturn) returns.set(at.operation, at);
   return returns;
 }
 
-function take(call: Moment, end: Moment | undefined): boolean {
+function take(call: BackupSnapshot, end: BackupSnapshot | undefined): boolean {
   unlink(call);
   if (end === undefined) return false;
   unlink(end);
   return true;
 }
 
-function putBack(call: Moment, end: Moment | undefined): boolean {
+function putBack(call: BackupSnapshot, end: BackupSnapshot | undefined): boolean {
   if (end !== undefined) link(end);
   link(call);
   return end !== undefined;
 }
 
-function unlink({ previous, next }: Moment): void {
+function unlink({ previous, next }: BackupSnapshot): void {
   previous!.next = next;
   if (next !== undefined) next.previous = previous;
 }
 
-function link(moment: Moment): void {
+function link(moment: BackupSnapshot): void {
   moment.previous!.next = moment;
   if (moment.next !== undefined) moment.next.previous = moment;
 }

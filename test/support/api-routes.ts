@@ -2,9 +2,9 @@
 
 import { openGate } from '../../src/api/auth/authorizer.js';
 import type { Call } from '../../src/api/common/call-log.js';
-import { httpFace } from '../../src/api/http/http-handler.js';
+import { httpHandler } from '../../src/api/http/http-handler.js';
 import { type ApiRoute, routerRows } from '../../src/api/http/v1/api-route.js';
-import { createPort } from '../../src/api/listener/protocol-listener.js';
+import { createProtocolListener } from '../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
@@ -25,10 +25,10 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
   const store = new MemoryStore();
   const calls: Call[] = [];
   const faults: object[] = [];
-  const face = httpFace({
+  const face = httpHandler({
     store,
     outboards: new Outboards(store),
-    gate: openGate,
+    authorizer: openGate,
     ...streamMemory({ clock }),
     random: systemRandom,
     logger: { error: (fields) => faults.push(fields), warn: () => {} },
@@ -38,7 +38,7 @@ export async function serveRoutes(routes: readonly ApiRoute[], clock: Clock = sy
     nextCallId: () => 'id',
     onCall: (call) => calls.push(call),
   });
-  const port = createPort({ handler: face.handler, ...portParts() });
+  const port = createProtocolListener({ handler: face.handler, ...portParts() });
   const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
   return {
     url: `http://127.0.0.1:${number}`,

@@ -1,9 +1,9 @@
 // Backups of a store in memory, and a place for them.
 
 import { type BlobReader, readerOf } from '../../src/backup/copy-blobs.js';
-import { BackupPlace, type PlaceStore } from '../../src/backup/repository.js';
+import { BackupRepository, type RepositoryStore } from '../../src/backup/repository.js';
 import { restoreAll } from '../../src/backup/restore-all.js';
-import { allBlobs, Moment } from '../../src/backup/snapshot.js';
+import { allBlobs, BackupSnapshot } from '../../src/backup/snapshot.js';
 import { type BackupSource, takeBackup } from '../../src/backup/take-backup.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { systemClock } from '../../src/base/clock.js';
@@ -26,12 +26,12 @@ export async function openOriginal() {
 }
 
 /** Where backups are, in memory unless it is said otherwise. */
-export async function openPlaceIn(given?: PlaceStore): Promise<BackupPlace> {
+export async function openPlaceIn(given?: RepositoryStore): Promise<BackupRepository> {
   const inMemory = async () => {
     const [store, kv] = [new MemoryStore(), await openMemoryKv()];
     return { store, kv, compact: async () => {}, close: async () => {} };
   };
-  return BackupPlace.open({
+  return BackupRepository.open({
     ...(given ?? (await inMemory())),
     clock: systemClock,
     random: systemRandom,
@@ -46,7 +46,7 @@ export interface BackUpOptions {
 }
 
 /** Returns the backup, how many bytes were copied for it, and what was lost. */
-export async function backUp(original: Original, place: BackupPlace, options: BackUpOptions = {}) {
+export async function backUp(original: Original, place: BackupRepository, options: BackUpOptions = {}) {
   const { adapt = (source) => source, signal = new AbortController().signal } = options;
   const { plain, kv, holds } = original;
   const losses: string[] = [];
@@ -55,8 +55,8 @@ export async function backUp(original: Original, place: BackupPlace, options: Ba
     source: adapt({
       ...(readerOf(plain) satisfies BlobReader),
       kv,
-      notes: () => notesOf(original),
-      list: ({ partsOnly }) => listed(plain, partsOnly),
+      keyRecords: () => notesOf(original),
+      list: ({ collectableOnly }) => listed(plain, collectableOnly),
       async *damaged() {},
       holdAll: async () => holds.begin(true),
     }),
@@ -78,25 +78,25 @@ async function* notesOf({ plain }: Original) {
   if (first !== undefined) yield { key: first.hash, value: Buffer.from('a note') };
 }
 
-async function* listed(store: MemoryStore, partsOnly: boolean) {
-  yield* await store.list({ limit: 1_000_000, ...(partsOnly && { partsOnly }) });
+async function* listed(store: MemoryStore, collectableOnly: boolean) {
+  yield* await store.list({ limit: 1_000_000, ...(collectableOnly && { collectableOnly }) });
 }
 
 /** Restores a backup into an empty store, and returns all that is there then. */
-export async function restored(place: BackupPlace, at?: string): Promise<Contents> {
+export async function restored(place: BackupRepository, at?: string): Promise<Contents> {
   return restoreInto({ plain: new MemoryStore(), kv: await openMemoryKv() }, place, at);
 }
 
 /** The same for a store that was in use. */
 export async function restoreInto(
   { plain: store, kv }: Pick<Original, 'plain' | 'kv'>,
-  place: BackupPlace,
+  place: BackupRepository,
   at?: string,
 ): Promise<Contents> {
-  const moment = await Moment.open(place.store, await place.find(at));
+  const moment = await BackupSnapshot.open(place.store, await place.find(at));
   const progress = { expect: () => {}, advance: () => {} };
   const signal = new AbortController().signal;
-  const to = { store, kv, notes: { write: async () => {} }, isRunning: false };
+  const to = { store, kv, keyRecords: { write: async () => {} }, isRunning: false };
   await restoreAll({ moment, kinds: dataKinds, from: place.store, to, signal, progress });
   return contentsOf(store, kv);
 }

@@ -131,7 +131,7 @@ export async function readWhole(store: BlobStore, { hash, size }: Digest): Promi
 /** A small blob in an object of the log. */
 export function blobItem(bytes: Uint8Array): LogItem {
   const { hash, size } = digestBlob(bytes);
-  return { entry: { kind: 'packed', hash, size, part: undefined }, record: packedBlobRecord(hash, bytes) };
+  return { entry: { kind: 'packed', hash, size, collectable: undefined }, record: packedBlobRecord(hash, bytes) };
 }
 
 /** Hands each call to the next of these stores. */

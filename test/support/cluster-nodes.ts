@@ -3,7 +3,7 @@
 
 import { CairnError } from '../../src/base/errors.js';
 import { ClusterMember } from '../../src/cluster/cluster-member.js';
-import type { StewardCalls } from '../../src/cluster/coordinator-calls.js';
+import type { CoordinatorCalls } from '../../src/cluster/coordinator-calls.js';
 import type { NodeStats } from '../../src/cluster/heartbeats.js';
 import { Nodes } from '../../src/cluster/nodes.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
@@ -108,7 +108,7 @@ export class SimulatedCluster {
     await this.kv.close();
   }
 
-  #callOf(url: string): StewardCalls {
+  #callOf(url: string): CoordinatorCalls {
     const node = this.started.findLast((each) => each.url === url);
     if (node === undefined || node.isFrozen || node.isDeaf)
       throw new CairnError('unavailable', `${url} does not answer`);

@@ -69,7 +69,7 @@ export function clusterTroubles({ group, hosts, disks, settled }: TroubleDeps): 
       only,
       async begin() {
         await disk.fill();
-        return () => disk.makeRoom();
+        return () => disk.makeSpace();
       },
     })),
     {

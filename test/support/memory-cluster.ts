@@ -1,7 +1,7 @@
 // The nodes of a cluster in one process, with stores in memory, whose connections can be cut.
 
 import { unlessCanceled } from '../../src/base/async/interruptible.js';
-import { Places } from '../../src/base/async/semaphore.js';
+import { Semaphore } from '../../src/base/async/semaphore.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { type Clock, systemClock } from '../../src/base/clock.js';
 import type { Digest } from '../../src/base/digest.js';
@@ -14,11 +14,11 @@ import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import type { ClusterMap } from '../../src/store/replicated/placement/cluster-map.js';
 import type { Placement } from '../../src/store/replicated/placement/placement.js';
-import { BehindRows, behindPrefix, missedOfKey } from '../../src/store/replicated/placement/stale-marks.js';
+import { behindPrefix, missedOfKey, StaleMarks } from '../../src/store/replicated/placement/stale-marks.js';
 import { NodeStores } from '../../src/store/replicated/quorum/node-stores.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import type { MoveDeps } from '../../src/store/replicated/repair/backfill.js';
-import { OwnStore } from '../../src/store/replicated/replica/local-replica.js';
+import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { seededRandom } from './random.js';
 
@@ -43,7 +43,7 @@ export class MemoryCluster {
   readonly names: readonly string[];
   readonly stores = new Map<string, BlobStore>();
   readonly kv: LevelKv;
-  readonly behind: BehindRows;
+  readonly behind: StaleMarks;
   readonly tombstones: Tombstones;
   /** False stands for a node of release 0.2.0 in the cluster. */
   recordsDeletions = true;
@@ -66,7 +66,7 @@ export class MemoryCluster {
     this.names = names;
     this.placement = placement;
     this.kv = kv;
-    this.behind = new BehindRows({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
+    this.behind = new StaleMarks({ kv, clock, map: { placementRevision: 0, onChange: () => () => {} } });
     this.tombstones = new Tombstones({ kv, map: this.mapAt(''), random: seededRandom(1) });
     this.#clock = clock;
     for (const name of names) this.stores.set(name, openStore());
@@ -100,13 +100,13 @@ export class MemoryCluster {
     const map = this.mapAt(self);
     return {
       ...{ map, behind: this.behind, tombstones: this.tombstones, clock: this.#clock, random: seededRandom(1) },
-      own: new OwnStore({ store: this.stores.get(self)!, map, clock: this.#clock, onSweepLost: async () => {} }),
+      own: new LocalReplica({ store: this.stores.get(self)!, map, clock: this.#clock, onDeleteLost: async () => {} }),
       nodes: new NodeStores({ of: (nodeId) => this.stores.get(nodeId)!, clock: this.#clock }),
       replicated: this.storeAt(self),
       pace: async () => {},
-      places: new Places(limits.copiesAtOnceCountMax),
+      places: new Semaphore(limits.copiesConcurrencyMax),
       readMany: (nodeId, digests) => readEach(this.stores.get(nodeId)!, digests),
-      notes: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
+      keyRecords: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
       isExpected: () => true,
       hasOldBlobs: () => false,
       writesSettled: async () => {},

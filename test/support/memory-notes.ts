@@ -1,40 +1,45 @@
 // The notes of one node, in memory.
 
 import { type BlobHash, type Digest, hashKey, toDigest } from '../../src/base/digest.js';
-import { type FoundNote, type Note, type OwnNotes, writeMissing } from '../../src/base/key-record-store.js';
+import {
+  type FoundKeyRecord,
+  type KeyRecord,
+  type LocalKeyRecordStore,
+  writeMissing,
+} from '../../src/base/key-record-store.js';
 
-export class MemoryNotes implements OwnNotes {
+export class MemoryNotes implements LocalKeyRecordStore {
   onWritten: (note: Digest) => void = () => {};
-  readonly #notes = new Map<string, FoundNote>();
+  readonly #keyRecords = new Map<string, FoundKeyRecord>();
   #writes = 0;
 
   get count(): number {
-    return this.#notes.size;
+    return this.#keyRecords.size;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    return keys.map((key) => this.#notes.get(hashKey(key))?.bytes);
+    return keys.map((key) => this.#keyRecords.get(hashKey(key))?.bytes);
   }
 
-  async write(notes: readonly Note[], replaces?: Parameters<OwnNotes['write']>[1]): Promise<void> {
-    for (const note of notes) {
-      const known = this.#notes.get(hashKey(note.key))?.bytes;
+  async write(keyRecords: readonly KeyRecord[], replaces?: Parameters<LocalKeyRecordStore['write']>[1]): Promise<void> {
+    for (const note of keyRecords) {
+      const known = this.#keyRecords.get(hashKey(note.key))?.bytes;
       if (known !== undefined && replaces?.(known, note) === false) continue;
-      this.#notes.set(hashKey(note.key), { ...note, version: `${++this.#writes}` });
+      this.#keyRecords.set(hashKey(note.key), { ...note, version: `${++this.#writes}` });
       this.onWritten(toDigest(note.key, note.bytes.length));
     }
   }
 
-  keep(notes: readonly Note[]): Promise<void> {
-    return writeMissing(this, notes);
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return writeMissing(this, keyRecords);
   }
 
   written(_key: BlobHash, signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
   }
 
-  async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundNote[]> {
-    return [...this.#notes.values()]
+  async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {
+    return [...this.#keyRecords.values()]
       .sort((a, b) => Buffer.compare(a.key, b.key))
       .filter(({ key }) => after === undefined || Buffer.compare(key, after) > 0)
       .filter(({ key }) => end === undefined || Buffer.compare(key, end) <= 0)
@@ -42,12 +47,12 @@ export class MemoryNotes implements OwnNotes {
   }
 
   async delete(keys: readonly BlobHash[]): Promise<boolean[]> {
-    return keys.map((key) => this.#notes.delete(hashKey(key)));
+    return keys.map((key) => this.#keyRecords.delete(hashKey(key)));
   }
 
-  async drop(notes: readonly FoundNote[], isHeld: (key: BlobHash) => boolean): Promise<number> {
-    const stale = notes.filter(
-      ({ key, version }) => this.#notes.get(hashKey(key))?.version === version && !isHeld(key),
+  async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
+    const stale = keyRecords.filter(
+      ({ key, version }) => this.#keyRecords.get(hashKey(key))?.version === version && !isHeld(key),
     );
     await this.delete(stale.map(({ key }) => key));
     return stale.length;

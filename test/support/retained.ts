@@ -24,10 +24,14 @@ import { dataKinds } from '../../src/server/data-kinds.js';
 import { MemoryStaging } from '../../src/store/cas/memory-staging.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { Collector, type CollectorDeps } from '../../src/store/gc/collector.js';
-import { PartHolds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
-import { type KnownMetadata, type KnownMetadataPlace, MetadataWitness } from '../../src/store/gc/known-metadata.js';
-import { PromisingStore } from '../../src/store/gc/leasing-store.js';
-import { NeededBlobs } from '../../src/store/gc/reachability.js';
+import { Holds, type SharedHolds, shareHolds } from '../../src/store/gc/holds.js';
+import {
+  type KnownMetadata,
+  type KnownMetadataStorage,
+  MetadataRollbackGuard,
+} from '../../src/store/gc/known-metadata.js';
+import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore, type RetainingStoreDeps } from '../../src/store/gc/retaining-store.js';
 import { UsageMeter } from '../../src/store/gc/usage.js';
 
@@ -45,11 +49,11 @@ export interface RetainedDeps<Plain extends BlobStore>
   readonly rows?: RowDb | undefined;
   /** Metadata of another engine, instead of `rows`. */
   readonly kv?: KvStore | undefined;
-  readonly place?: KnownMetadataPlace | undefined;
+  readonly place?: KnownMetadataStorage | undefined;
   /** Kinds of roots that are forgotten. */
   readonly forgets?: 'trees' | undefined;
   /** Changes how it is found out what is needed; by default it does not. */
-  readonly adaptNeeded?: ((needed: NeededBlobs) => RetainingStoreDeps['needed']) | undefined;
+  readonly adaptNeeded?: ((needed: Reachability) => RetainingStoreDeps['needed']) | undefined;
 }
 
 export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
@@ -57,7 +61,7 @@ export function openRetained(deps: Partial<RetainedDeps<MemoryStore>> = {}) {
 }
 
 /** Remembers in memory. */
-export function memoryPlace(): KnownMetadataPlace {
+export function memoryPlace(): KnownMetadataStorage {
   let known: KnownMetadata | undefined;
   return {
     read: async () => known,
@@ -76,7 +80,7 @@ export async function openRetainedOver<Plain extends BlobStore>({
   random = systemRandom,
   chunking = smallChunks,
   plain,
-  adapt = (store, holds) => new PromisingStore({ store, promises: undefined, holds }),
+  adapt = (store, holds) => new LeasingStore({ store, leases: undefined, holds }),
   rows = new MemoryRowDb(),
   kv: given,
   place = memoryPlace(),
@@ -86,17 +90,17 @@ export async function openRetainedOver<Plain extends BlobStore>({
 }: RetainedDeps<Plain>) {
   const kv: KvStore = given ?? (await openMemoryKv(rows));
   const kinds = dataKinds.roots({ store: plain, kv }).filter(({ prefix }) => !(forgets && prefix.startsWith('tree/')));
-  const needed = new NeededBlobs({ kv, clock, kinds });
+  const needed = new Reachability({ kv, clock, kinds });
   const shared = shareHolds(64);
-  const holds = new PartHolds(shared, (need) => collector.letGo(need));
+  const holds = new Holds(shared, (need) => collector.release(need));
   const store = new RetainingStore({
     ...{ store: adapt(plain, shared), needed: adaptNeeded(needed), holds, clock, kv },
-    onLetGo: (need) => collector.letGo(need),
+    onReleased: (need) => collector.release(need),
   });
-  const witness = new MetadataWitness({ kv, id: 'test', place });
+  const witness = new MetadataRollbackGuard({ kv, id: 'test', place });
   const collector: Collector = new Collector({
     ...{ store: plain, retaining: store, clock, background: new BackgroundTime(clock), witness },
-    looksAtAll: () => true,
+    scansAll: () => true,
     isSuspended: () => witness.refusal !== undefined,
     onCollected: () => {},
     onFailed: () => {},

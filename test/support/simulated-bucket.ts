@@ -23,9 +23,9 @@ import {
 import { encodeLogObject } from '../../src/store/bucket/format/log-object.js';
 import { openBucketStore } from '../../src/store/bucket/open-bucket-store.js';
 import type { IndexHome } from '../../src/store/cas/rows/index-db.js';
-import { PartHolds, shareHolds } from '../../src/store/gc/holds.js';
-import { PromisingStore } from '../../src/store/gc/leasing-store.js';
-import { NeededBlobs } from '../../src/store/gc/reachability.js';
+import { Holds, shareHolds } from '../../src/store/gc/holds.js';
+import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { type HistoryOperation, isLinearizable, type RegisterOperation } from '../sim/linearizability.js';
 import { FaultFileSystem } from './fault-file-system.js';
@@ -184,10 +184,10 @@ export class SimulatedBucket {
       });
     }
     const shared = shareHolds(64);
-    const holds = new PartHolds(shared, () => {});
+    const holds = new Holds(shared, () => {});
     retaining = new RetainingStore({
-      store: new PromisingStore({ store, promises: undefined, holds: shared }),
-      needed: new NeededBlobs({ kv, clock, kinds: [pinRoots(store)] }),
+      store: new LeasingStore({ store, leases: undefined, holds: shared }),
+      needed: new Reachability({ kv, clock, kinds: [pinRoots(store)] }),
       ...{ clock, holds, kv, shared: () => store },
     });
     const killed = new Promise<void>((resolve) => {

@@ -1,7 +1,7 @@
 // A cluster whose nodes come and go while everybody writes, reads and deletes, and what must hold all the while: an answered write can
 // be read, and in the end every blob is where it should be.
 
-import { Places } from '../../src/base/async/semaphore.js';
+import { Semaphore } from '../../src/base/async/semaphore.js';
 import type { BlobStore } from '../../src/base/blob-store.js';
 import { sleep } from '../../src/base/clock.js';
 import { type BlobHash, type Digest, hashHex } from '../../src/base/digest.js';
@@ -17,23 +17,23 @@ import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { pinRoots } from '../../src/names/pin/pin-roots.js';
 import { Pins } from '../../src/names/pin/pins.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
-import { PartHolds, shareHolds } from '../../src/store/gc/holds.js';
-import { PromisingStore } from '../../src/store/gc/leasing-store.js';
-import { NeededBlobs } from '../../src/store/gc/reachability.js';
+import { Holds, shareHolds } from '../../src/store/gc/holds.js';
+import { LeasingStore } from '../../src/store/gc/leasing-store.js';
+import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
-import { holdersOf, Sweeps } from '../../src/store/replicated/delete/two-phase-delete.js';
+import { holdersOf, TwoPhaseDeletes } from '../../src/store/replicated/delete/two-phase-delete.js';
 import { FollowedMap } from '../../src/store/replicated/placement/followed-map.js';
-import { loseStore, noteStore } from '../../src/store/replicated/placement/lost-store.js';
-import { groupOf, placementKey } from '../../src/store/replicated/placement/placement.js';
-import { PlacementKeeper } from '../../src/store/replicated/placement/placement-controller.js';
+import { keyRecordStore, loseStore } from '../../src/store/replicated/placement/lost-store.js';
+import { partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
+import { PlacementController } from '../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../src/store/replicated/placement/placement-target.js';
-import { BehindRows, behindPrefix } from '../../src/store/replicated/placement/stale-marks.js';
+import { behindPrefix, StaleMarks } from '../../src/store/replicated/placement/stale-marks.js';
 import { type GenerationRecord, StoreGeneration } from '../../src/store/replicated/placement/store-generation.js';
 import { NodeStores } from '../../src/store/replicated/quorum/node-stores.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
-import { Mover } from '../../src/store/replicated/repair/rebalancer.js';
-import type { SweptNode } from '../../src/store/replicated/replica/delete-participant.js';
-import { OwnStore } from '../../src/store/replicated/replica/local-replica.js';
+import { Rebalancer } from '../../src/store/replicated/repair/rebalancer.js';
+import type { DeleteParticipant } from '../../src/store/replicated/replica/delete-participant.js';
+import { LocalReplica } from '../../src/store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../src/store/replicated/replicated-store.js';
 import { readEach } from './memory-cluster.js';
 import { randomSplit, type SeededRandom } from './random.js';
@@ -76,11 +76,11 @@ export interface SimulatedNode {
   readonly replicated: ReplicatedStore;
   /** What clients use. */
   readonly retaining: RetainingStore;
-  readonly holds: PartHolds;
+  readonly holds: Holds;
   readonly pins: Pins;
-  readonly own: OwnStore;
+  readonly own: LocalReplica;
   readonly map: FollowedMap;
-  readonly mover: Mover;
+  readonly mover: Rebalancer;
   close(): Promise<void>;
 }
 
@@ -164,7 +164,7 @@ export class SimulatedCluster {
     const onFailed = (error: unknown) => {
       if (!(error instanceof CairnError)) this.errors.push(error);
     };
-    await noteStore(kv, self, `${machine.storeTurn}`);
+    await keyRecordStore(kv, self, `${machine.storeTurn}`);
     machine.isKilled = false;
     const generation = await StoreGeneration.open({
       ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId: `${machine.storeTurn}` },
@@ -193,9 +193,9 @@ export class SimulatedCluster {
         },
       },
     });
-    const own = new OwnStore({
+    const own = new LocalReplica({
       ...{ store: machine.store, map, clock },
-      onSweepLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+      onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
     });
     const of = (nodeId: string): BlobStore => {
       if (nodeId === self) return own;
@@ -203,7 +203,7 @@ export class SimulatedCluster {
       return through(other?.node?.own, (work) => this.#call(machine, other, work));
     };
     const nodes = new NodeStores({ of, clock });
-    const behind = new BehindRows({
+    const behind = new StaleMarks({
       ...{ map, clock },
       kv: through(kv, async (work) => {
         // The metadata may have lost its leader, for longer than anybody waits.
@@ -214,14 +214,14 @@ export class SimulatedCluster {
     });
     const tombstones = new Tombstones({ kv, map, random: this.#random });
     const replicated = new ReplicatedStore({ map, nodes, behind, tombstones, clock });
-    const mover = new Mover({
+    const mover = new Rebalancer({
       ...{ map, nodes, own, behind, tombstones, clock, kv, replicated, onFailed },
       needsComparison: generation.needsComparison,
       random: this.#random,
       pace: async () => {},
-      places: new Places(limits.copiesAtOnceCountMax),
+      places: new Semaphore(limits.copiesConcurrencyMax),
       readMany: (nodeId, digests) => nodes.ask(nodeId, (store) => readEach(store, digests)),
-      notes: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
+      keyRecords: { fill: async () => {}, leave: async () => {}, hasOwn: async () => false },
       hasOldBlobs: () => false,
       onInPlace: async () => {},
       isExpected: (nodeId) => ![undefined, 'lost'].includes(this.machines.get(nodeId)?.use),
@@ -231,7 +231,7 @@ export class SimulatedCluster {
         await Promise.all(running.map((node) => node.replicated.settled(blobs, placementRevision)));
       },
     });
-    const keeper = new PlacementKeeper({
+    const keeper = new PlacementController({
       kv,
       clock,
       compare: () => absent(textKey('cluster/steward')),
@@ -252,7 +252,7 @@ export class SimulatedCluster {
       },
     });
     const random = this.#random;
-    const sweeps = new Sweeps({
+    const sweeps = new TwoPhaseDeletes({
       ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
       clientNodes: async () =>
         [...this.machines.values()]
@@ -264,10 +264,10 @@ export class SimulatedCluster {
       },
     });
     const sharedHolds = shareHolds();
-    const holds = new PartHolds(sharedHolds, () => {});
+    const holds = new Holds(sharedHolds, () => {});
     const retaining = new RetainingStore({
-      store: new PromisingStore({ store: replicated, promises: undefined, holds: sharedHolds }),
-      needed: new NeededBlobs({ kv, clock, kinds: [pinRoots(replicated)] }),
+      store: new LeasingStore({ store: replicated, leases: undefined, holds: sharedHolds }),
+      needed: new Reachability({ kv, clock, kinds: [pinRoots(replicated)] }),
       ...{ clock, holds, shared: () => sweeps },
       kv: this.#bug === 'roots are stored in any epoch' ? withoutCompares(kv) : kv,
     });
@@ -479,7 +479,7 @@ export class SimulatedCluster {
         readEach(store, [digest]),
         store.stat([digest.hash], { kept: true }),
       ]);
-      if (bytes !== undefined) await copy.write(bytes, { part: kept === undefined || undefined });
+      if (bytes !== undefined) await copy.write(bytes, { collectable: kept === undefined || undefined });
     }
     return async () => {
       machine.isKilled = true;
@@ -525,7 +525,7 @@ export class SimulatedCluster {
   }
 
   /** How many rows say that a node is behind in a group. */
-  async countBehind(): Promise<number> {
+  async countStale(): Promise<number> {
     return (await this.#kv.range(prefixRange(textKey(behindPrefix)))).items.length;
   }
 
@@ -564,7 +564,7 @@ export class SimulatedCluster {
     const { map } = this.anyNode();
     for (const blob of this.#blobs) {
       const { digest, state } = blob;
-      const { replicas } = map.placement.groups[groupOf(map.placement, digest.hash)]!;
+      const { replicas } = map.placement.groups[partitionOf(map.placement, digest.hash)]!;
       const holders: string[] = [];
       for (const { name, store, use } of this.machines.values()) {
         if (use === 'open' && (await store.stat([digest.hash]))[0] !== undefined) holders.push(name);
@@ -600,7 +600,7 @@ function through<T extends object>(target: T | undefined, call: (work: () => Pro
   });
 }
 
-function sweptNode(node: SimulatedNode | undefined): SweptNode | undefined {
+function sweptNode(node: SimulatedNode | undefined): DeleteParticipant | undefined {
   return (
     node && {
       condemn: (...sweep) => node.own.condemn(...sweep),

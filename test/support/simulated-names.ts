@@ -69,7 +69,7 @@ export class SimulatedNames {
   }
 
   async collect({ retaining }: NamingNode): Promise<void> {
-    const parts = await retaining.list({ partsOnly: true, everywhere: true, limit: 1000 });
+    const parts = await retaining.list({ collectableOnly: true, everywhere: true, limit: 1000 });
     this.deletedCount += (await retaining.sweep(parts.map(({ hash }) => hash))).length;
   }
 
@@ -92,7 +92,7 @@ export class SimulatedNames {
     const isHeld = this.#random.chance(0.7);
     const end = isHeld ? holds.begin() : () => {};
     try {
-      if (!(await isThere())) await retaining.write(part.bytes, { expect: part.digest, part: true });
+      if (!(await isThere())) await retaining.write(part.bytes, { expect: part.digest, collectable: true });
       await sleep(this.#cluster.clock, this.#random.between(0, 300));
       const name = `n${++this.#lastName}`;
       await pins.add({ name, blob: hash, kind: 'blob' }, async () => {
@@ -144,7 +144,7 @@ export class SimulatedNames {
   /** Every part that has a name is there, and no other one. */
   async check(): Promise<void> {
     // What a sweep has condemned whose node froze is not swept by another before that one is given up.
-    await sleep(this.#cluster.clock, limits.condemnedMilliseconds);
+    await sleep(this.#cluster.clock, limits.pendingDeleteMilliseconds);
     const node = this.#cluster.anyNode();
     await this.collect(node);
     const stored = [...this.#named.values(), ...this.#kept].map(({ digest }) => hashHex(digest.hash));
@@ -153,7 +153,7 @@ export class SimulatedNames {
       // A client may not have heard that a name was stored.
       const [kept] = await node.retaining.stat([digest.hash], { kept: true });
       const isKept = kept !== undefined || (await this.#cluster.isKeptAnywhere?.(digest.hash));
-      const isNeeded = stored.includes(hex) || isKept || (await node.retaining.whatNeeds(digest.hash)) !== undefined;
+      const isNeeded = stored.includes(hex) || isKept || (await node.retaining.referrersOf(digest.hash)) !== undefined;
       const isFound = await isReadable(node.retaining, digest.hash);
       if (isFound !== isNeeded)
         throw new Error(`${hex} is ${isFound ? 'there' : 'gone'}, and ${isNeeded ? 'needed' : 'not'}`);

@@ -4,8 +4,8 @@ import { type BlobHash, hashHex } from '../../src/base/digest.js';
 import { systemRandom } from '../../src/base/random.js';
 import { Evictor } from '../../src/store/gc/evictor.js';
 import { shareHolds } from '../../src/store/gc/holds.js';
-import { Promises, sharePromises } from '../../src/store/gc/leases.js';
-import { PromisingStore } from '../../src/store/gc/leasing-store.js';
+import { Leases, shareLeases } from '../../src/store/gc/leases.js';
+import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { openStoreIn, withDirectory } from './local-store.js';
 import { ManualClock } from './manual-clock.js';
@@ -34,10 +34,10 @@ export async function withCache(
 
 async function openCache(directory: string, bytesMax: number, needed: ReadonlySet<string>) {
   const clock = new ManualClock();
-  const shared = sharePromises(keepSeconds);
+  const shared = shareLeases(keepSeconds);
   const failures: unknown[] = [];
   const evictor = new Evictor({
-    ...{ clock, random: systemRandom, bytesMax, promises: new Promises(shared) },
+    ...{ clock, random: systemRandom, bytesMax, leases: new Leases(shared) },
     onEvicted: () => {},
     onFailed: (error) => failures.push(error),
   });
@@ -45,10 +45,10 @@ async function openCache(directory: string, bytesMax: number, needed: ReadonlySe
   const local = await openStoreIn(directory, { quota: evictor, segmentBytesTarget: 2 ** 16 });
   const roots = {
     find: async () => new Map(),
-    findUnneeded: async (blobs: readonly BlobHash[]) => blobs.filter((hash) => !needed.has(hashHex(hash))),
+    findUnreachable: async (blobs: readonly BlobHash[]) => blobs.filter((hash) => !needed.has(hashHex(hash))),
   };
   const store = new RetainingStore({
-    store: new PromisingStore({ store: local, promises: new Promises(shared), holds: shareHolds() }),
+    store: new LeasingStore({ store: local, leases: new Leases(shared), holds: shareHolds() }),
     needed: roots,
     clock: new ManualClock(),
     kv: await openMemoryKv(),
@@ -58,5 +58,5 @@ async function openCache(directory: string, bytesMax: number, needed: ReadonlySe
     for (let second = 0; second < seconds; second++) clock.advance(1000);
   };
   const takenBytes = () => local.liveBytes + local.deadBytes();
-  return { store, local, evictor, failures, pass, takenBytes, promises: new Promises(shared) };
+  return { store, local, evictor, failures, pass, takenBytes, leases: new Leases(shared) };
 }

@@ -25,7 +25,7 @@ export interface SmallDisk {
   /** Leaves no more than a MiB free. */
   fill(): Promise<void>;
   /** Ends that. */
-  makeRoom(): void;
+  makeSpace(): void;
   makeReadOnly(): void;
   remove(): Promise<void>;
 }
@@ -49,7 +49,7 @@ export async function makeSmallDisk(size: string): Promise<SmallDisk> {
       const { blocks, bfree, bsize } = await statfs(directory);
       resize(`${(blocks - bfree) * bsize + 2 ** 20}`);
     },
-    makeRoom: () => resize(size),
+    makeSpace: () => resize(size),
     makeReadOnly: () => change('ro'),
     async remove() {
       holder.stdin!.end();

@@ -6,11 +6,11 @@ import type { Retention } from '../../src/store/gc/retaining-store.js';
 export function withoutDeletions(kv: KvStore): Retention {
   return {
     deletedCount: 0,
-    async storing(look, store) {
+    async commitRoot(look, store) {
       await look();
       return store(kv);
     },
     hold: () => () => {},
-    letGo() {},
+    release() {},
   };
 }

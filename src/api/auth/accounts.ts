@@ -11,7 +11,7 @@ import type { KvStore } from '../../meta/kv.js';
 import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
 import { AccountBook } from './account-store.js';
 import { Authenticator } from './authenticator.js';
-import { createGate, type Gate } from './authorizer.js';
+import { type Authorizer, createGate } from './authorizer.js';
 import { FailedLogins } from './failed-logins.js';
 import { LoginBook } from './login-store.js';
 import { type CheckPassword, passwordCheck } from './password-check.js';
@@ -33,7 +33,7 @@ export interface AccountsDeps {
 }
 
 export interface Accounts {
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   readonly book: AccountBook;
   readonly logins: LoginBook;
   readonly hasher: PasswordHasher;
@@ -114,7 +114,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     },
   });
   return {
-    gate: createGate({ authenticator, clock, isClosed: () => exist }),
+    authorizer: createGate({ authenticator, clock, isClosed: () => exist }),
     book,
     logins,
     hasher,

@@ -4,38 +4,38 @@
 import type { Clock } from '../../base/clock.js';
 import type { Authenticator } from './authenticator.js';
 import type { Caller } from './credentials.js';
-import { authorize, everybody, type Need, nobody, type Principal } from './principal.js';
+import { authorize, everybody, nobody, type Permission, type Principal } from './principal.js';
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
-export interface Gate {
+export interface Authorizer {
   /** Whether everybody may do everything now, since there are no accounts. */
   isOpen(): boolean;
   /**
    * Answers at once where it can. `unauthenticated` for credentials that are missing or not good, `permission_denied` when
    * the caller lacks the right, `overloaded` after too many failed logins.
    */
-  admit(caller: Caller, need: Need): Principal | Promise<Principal>;
+  admit(caller: Caller, need: Permission): Principal | Promise<Principal>;
   readonly readmit: Readmit;
   /** For calls that may last: see `RevocationWatch`. */
   readonly watch: RevocationWatch['watch'];
 }
 
 /** The gate of a server that keeps no accounts. */
-export const openGate: Gate = {
+export const openGate: Authorizer = {
   isOpen: () => true,
   admit: () => everybody,
   readmit: async () => {},
   watch: () => () => {},
 };
 
-export interface GateDeps {
+export interface AuthorizerDeps {
   readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Whether there are accounts now. */
   readonly isClosed: () => boolean;
 }
 
-export function createGate({ authenticator, clock, isClosed }: GateDeps): Gate {
+export function createGate({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
   const readmit: Readmit = async (principal, need) => {
     if (isClosed()) authorize(await authenticator.reauthenticate(principal), need);
   };
@@ -54,7 +54,7 @@ export function createGate({ authenticator, clock, isClosed }: GateDeps): Gate {
   };
 }
 
-function admitted(principal: Principal, need: Need): Principal {
+function admitted(principal: Principal, need: Permission): Principal {
   authorize(principal, need);
   return principal;
 }

@@ -27,9 +27,9 @@ import { ServerReflection as ServerReflectionAlpha } from '../../gen/grpc/reflec
 import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
-import type { Need } from './principal.js';
+import type { Permission } from './principal.js';
 
-const ofMethods: ReadonlyMap<string, Need> = new Map([
+const ofMethods: ReadonlyMap<string, Permission> = new Map([
   ...service(ContentAddressableStorage, { negotiateBlobs: 'read', getTransportDetails: 'read' }),
   ...service(Transport, { download: 'read', upload: 'write' }),
   ...service(BlobService, {
@@ -159,7 +159,7 @@ const ofMethods: ReadonlyMap<string, Need> = new Map([
 ]);
 
 /** `method` is `package.Service/Method`. */
-export function needOfMethod(method: string): Need {
+export function permissionOfMethod(method: string): Permission {
   const need = ofMethods.get(method);
   assert(need !== undefined, `${method} has its entry in api/auth/method-needs.ts`);
   return need;
@@ -170,7 +170,7 @@ export function isPublicMethod(method: string): boolean {
   return ofMethods.get(method) === 'public';
 }
 
-function service<S extends DescService>(descriptor: S, needs: Readonly<Record<keyof S['method'], Need>>) {
+function service<S extends DescService>(descriptor: S, needs: Readonly<Record<keyof S['method'], Permission>>) {
   return descriptor.methods.map(
     ({ localName, name }) => [`${descriptor.typeName}/${name}`, needs[localName as keyof S['method']]] as const,
   );

@@ -52,7 +52,7 @@ export class NodeToken {
   }
 }
 
-export interface NodeGateDeps extends KeyTurns {
+export interface NodeAuthorizerDeps extends KeyTurns {
   /** As `SignedTokens.verify` does for tokens of nodes. */
   verify(text: string): Promise<TokenClaims>;
   readonly clock: Pick<Clock, 'now'>;
@@ -66,12 +66,12 @@ interface KnownNode {
 }
 
 /** Tells nodes from all other callers. Each token is verified once, and then remembered. */
-export class NodeGate {
-  readonly #deps: NodeGateDeps;
+export class NodeAuthorizer {
+  readonly #deps: NodeAuthorizerDeps;
   /** By token, the longest known first. */
   readonly #known = new Map<string, KnownNode>();
 
-  constructor(deps: NodeGateDeps) {
+  constructor(deps: NodeAuthorizerDeps) {
     this.#deps = deps;
   }
 

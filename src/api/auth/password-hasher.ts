@@ -61,7 +61,7 @@ export class PasswordHasher {
   }
 
   async #enter(): Promise<void> {
-    if (this.#running >= limits.passwordHashesAtOnceCountMax) {
+    if (this.#running >= limits.passwordHashesConcurrencyMax) {
       if (this.#waiting.length >= limits.passwordHashesWaitingCountMax) {
         throw new CairnError('overloaded', 'too many logins at once');
       }

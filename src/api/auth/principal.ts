@@ -21,7 +21,7 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
 };
 
 /** What a method or a route requires of its caller: the right to an operation, any account, or nothing. */
-export type Need = Operation | 'account' | 'public';
+export type Permission = Operation | 'account' | 'public';
 
 /** The login or the token that a principal was admitted with: both can be ended. */
 export interface Session {
@@ -63,7 +63,7 @@ export function operationsOf(held: readonly Role[]): Operation[] {
 }
 
 /** `permission_denied` unless the principal may do what is needed. */
-export function authorize({ name, operations: granted }: Principal, need: Need): void {
+export function authorize({ name, operations: granted }: Principal, need: Permission): void {
   if (need === 'public' || need === 'account' || granted.has(need)) return;
   throw new CairnError('permission_denied', `this takes the right "${need}", which ${JSON.stringify(name)} has not`);
 }

@@ -5,14 +5,14 @@
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Need, Principal } from './principal.js';
+import type { Permission, Principal } from './principal.js';
 
 /** Throws `unauthenticated` or `permission_denied` if a principal that was admitted earlier would be refused now. */
-export type Readmit = (principal: Principal, need: Need) => Promise<void>;
+export type Readmit = (principal: Principal, need: Permission) => Promise<void>;
 
 interface WatchedCall {
   readonly principal: Principal;
-  readonly need: Need;
+  readonly need: Permission;
   readonly end: () => void;
   /** Checks that have begun since the last one that succeeded. */
   unconfirmedCount: number;
@@ -30,7 +30,7 @@ export class RevocationWatch {
   }
 
   /** Calls `end` at most once, within a minute after the principal has lost the right. The returned function stops watching. */
-  watch(principal: Principal, need: Need, end: () => void): () => void {
+  watch(principal: Principal, need: Permission, end: () => void): () => void {
     if (need === 'public') return () => {};
     const call = { principal, need, end, unconfirmedCount: 0 };
     this.#calls.add(call);

@@ -1,7 +1,7 @@
 // What gateways work with. Each gateway speaks the protocol of some build tools, over blobs and references.
 
 import type { NamedBlobs } from '../../base/blob-store.js';
-import type { NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
 import type { LfsObjects } from '../../names/reference/lfs-objects.js';
 import type { References } from '../../names/reference/references.js';
@@ -13,7 +13,7 @@ export interface GatewayReading {
   /** The same blobs under their SHA-256. */
   readonly sha256: NamedBlobs;
   /** Has the references. */
-  readonly notes: NoteStore;
+  readonly keyRecords: KeyRecordStore;
   /** Counts whether somebody found what was stored under a key of this namespace. */
   countLookup(namespace: string, isHit: boolean): void;
 }

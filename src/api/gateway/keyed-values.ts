@@ -8,11 +8,11 @@ import { readBatches } from '../http/body-batches.js';
 import type { Exchange } from '../http/exchange.js';
 import { serveBlob } from '../http/read-blob.js';
 import { declaredBytes } from '../http/request-body.js';
-import { type Answer, type AnswerHeaders, Refusal } from '../http/response.js';
+import { type HttpResponse, Refusal, type ResponseHeaders } from '../http/response.js';
 import type { GatewayDeps, GatewayReading } from './gateway-deps.js';
 
 interface ValueView {
-  headersOf?(details: Reference['details']): AnswerHeaders;
+  headersOf?(details: Reference['details']): ResponseHeaders;
   /** Whether everything is here without which the value is of no use; otherwise it counts as gone. */
   isUsable?(value: Digest): Promise<boolean>;
 }
@@ -28,13 +28,13 @@ function checkedName(name: ReferenceName): ReferenceName {
 
 /** Answers GET and HEAD. `not_found` when nobody has stored the key, or its value is gone. */
 export async function readValue(
-  deps: Pick<GatewayDeps, 'blobs' | 'notes' | 'random' | 'countLookup'>,
+  deps: Pick<GatewayDeps, 'blobs' | 'keyRecords' | 'random' | 'countLookup'>,
   exchange: Exchange,
   name: ReferenceName,
   { headersOf = () => ({}), isUsable = async () => true }: ValueView = {},
-): Promise<Answer> {
+): Promise<HttpResponse> {
   return countedLookup(deps, exchange, name.namespace, async () => {
-    const reference = await readReference(deps.notes, checkedName(name));
+    const reference = await readReference(deps.keyRecords, checkedName(name));
     if (reference === undefined || !(await isUsable(reference.blob))) {
       throw new CairnError('not_found', 'nothing is stored under this key');
     }
@@ -52,8 +52,8 @@ export async function countedLookup(
   { countLookup }: Pick<GatewayReading, 'countLookup'>,
   { method }: Exchange,
   namespace: string,
-  look: () => Promise<Answer>,
-): Promise<Answer> {
+  look: () => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   const count = (isHit: boolean) => method === 'GET' && countLookup(namespace, isHit);
   try {
     const answer = await look();

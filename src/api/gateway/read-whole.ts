@@ -10,7 +10,7 @@ export async function readWhole(
   store: Pick<NamedBlobs, 'open' | 'readNow'>,
   { hash, size }: Digest,
 ): Promise<Uint8Array | undefined> {
-  if (size <= limits.laneCopiedBytesMax) {
+  if (size <= limits.fastPathCopiedBytesMax) {
     const bytes = new Uint8Array(size);
     if (store.readNow?.(hash, bytes) === size) return bytes;
   }

@@ -9,35 +9,35 @@ import { partBytes } from './blob-body.js';
 import { contentRange, parseByteRanges, unsatisfiedRange } from './byte-ranges.js';
 import { allowsRange, checkConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
-import { type Answer, type AnswerHeaders, Refusal } from './response.js';
+import { type HttpResponse, Refusal, type ResponseHeaders } from './response.js';
 
 export interface Content {
   readonly size: number;
   readonly tag: string;
   readonly contentType: string;
   /** Sent with every answer about this content. */
-  readonly headers: AnswerHeaders;
+  readonly headers: ResponseHeaders;
 }
 
 /** An answer whose body is made of parts of the content. */
-export interface ContentAnswer extends Pick<Answer, 'status' | 'headers'> {
+export interface ContentAnswer extends Pick<HttpResponse, 'status' | 'headers'> {
   readonly parts: readonly Part[];
 }
 
 /** "Not modified", or undefined when the content is to be sent. `failed_precondition` when the conditions of the client fail. */
-export function answerByCondition(
+export function respondToCondition(
   exchange: Exchange,
   tag: string,
-  headers: AnswerHeaders,
+  headers: ResponseHeaders,
   modifiedAt?: number,
-): Answer | undefined {
+): HttpResponse | undefined {
   const condition = checkConditions(exchange, tag, modifiedAt);
   if (condition === 'failed') throw new CairnError('failed_precondition', `the tag is ${tag}`);
   return condition === 'not_modified' ? { status: 304, headers } : undefined;
 }
 
 /** Answers GET: whole, or 206 with what Range asks for, or 416. HEAD never looks at Range, which is defined for GET alone. */
-export function answerContent(exchange: Exchange, random: Random, content: Content): ContentAnswer {
+export function contentResponse(exchange: Exchange, random: Random, content: Content): ContentAnswer {
   const { size, tag, contentType, headers } = content;
   const isHead = exchange.method === 'HEAD';
   const ranges = isHead ? undefined : requestedRanges(exchange, tag, size);

@@ -5,14 +5,14 @@ import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError, type ErrorCode, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Gate } from '../auth/authorizer.js';
+import type { Authorizer } from '../auth/authorizer.js';
 import { challengeFor } from '../auth/challenge.js';
-import type { Need, Principal } from '../auth/principal.js';
+import type { Permission, Principal } from '../auth/principal.js';
 import { httpStatus, isServerFault, publicMessage, toLumeoError } from '../common/error-map.js';
 import { lingerOver } from '../common/linger.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { callRefusal } from '../rpc/call/call-refusal.js';
-import { type AnswerHeaders, jsonAnswer, Refusal } from './response.js';
+import { jsonResponse, Refusal, type ResponseHeaders } from './response.js';
 
 export interface ExchangeDeps {
   readonly clock: Clock;
@@ -74,10 +74,10 @@ export class Exchange {
   }
 
   /** Records the caller that the gate has admitted. The exchange is broken off if the caller loses the right. */
-  admitted(gate: Pick<Gate, 'watch'>, principal: Principal, need: Need): void {
+  admitted(authorizer: Pick<Authorizer, 'watch'>, principal: Principal, need: Permission): void {
     this.account = principal.name;
     if (this.#isClosed) return;
-    this.#stopWatching = gate.watch(principal, need, () => {
+    this.#stopWatching = authorizer.watch(principal, need, () => {
       this.#fail('unauthenticated');
       this.breakOff();
     });
@@ -140,7 +140,7 @@ export class Exchange {
   }
 
   /** Sends the whole answer at once, and breaks it off when the client takes too long to receive it. */
-  answer(status: number, headers: AnswerHeaders, body: Uint8Array): void {
+  answer(status: number, headers: ResponseHeaders, body: Uint8Array): void {
     if (this.aborted) return;
     const withLength = status === 204 || status === 304 ? headers : { 'content-length': body.length, ...headers };
     this.response.writeHead(status, withLength);
@@ -180,7 +180,7 @@ export class Exchange {
     const value = this.path.startsWith(numberedErrorsPath)
       ? toLumeoError(error, this.clock.now())
       : this.describeError(code, publicMessage(error));
-    const answer = jsonAnswer(status ?? httpStatus(code), value, { ...headers, ...always });
+    const answer = jsonResponse(status ?? httpStatus(code), value, { ...headers, ...always });
     this.answer(answer.status, answer.headers, answer.body);
   }
 

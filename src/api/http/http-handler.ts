@@ -5,7 +5,7 @@ import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
-import type { Gate } from '../auth/authorizer.js';
+import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
 import { nobody } from '../auth/principal.js';
 import type { CallObserver } from '../common/call-log.js';
@@ -15,7 +15,7 @@ import type { NodeRequest, NodeResponse, RequestListener } from '../common/reque
 import { failResponse } from '../listener/contain-errors.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
 import { answerPlainGet } from './plain-get.js';
-import type { Answer } from './response.js';
+import type { HttpResponse } from './response.js';
 import { type Found, type Route, Router } from './router.js';
 import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
@@ -24,7 +24,7 @@ import { answerSmallGet, asksForAll } from './small-get.js';
 
 export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   /** Asked about every request before its body is read. */
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   /** Counts the requests of callers without valid credentials. */
   readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
@@ -34,7 +34,7 @@ export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   readonly onCall: CallObserver;
 }
 
-export interface HttpFace {
+export interface HttpHandler {
   readonly handler: RequestListener;
   /** Gets a GET of a blob before it becomes a request. */
   readonly gets: GetListener;
@@ -44,7 +44,7 @@ export interface HttpFace {
   settled(): Promise<void>;
 }
 
-export function httpFace(deps: HttpDeps): HttpFace {
+export function httpHandler(deps: HttpDeps): HttpHandler {
   const find = (path: string) => router.find('GET', path);
   const router: Router = new Router([...routes(deps), saveRoute({ ...deps, find }), ...(deps.apiRoutes ?? [])]);
   const underWay = new Set<Promise<void>>();
@@ -93,9 +93,9 @@ export function httpFace(deps: HttpDeps): HttpFace {
         async handle() {
           const { address, certificateName } = connection;
           const authorization = exchange.header('authorization');
-          const admitted = deps.gate.admit({ authorization, address, certificateName }, need);
+          const admitted = deps.authorizer.admit({ authorization, address, certificateName }, need);
           const principal = admitted instanceof Promise ? await admitted : admitted;
-          exchange.admitted(deps.gate, principal, need);
+          exchange.admitted(deps.authorizer, principal, need);
           if (principal !== nobody) return handle(exchange);
           // A public route may find credentials in the body. If it does not, `ended` counts the request again.
           exchange.silentMillisecondsMax = limits.anonymousStallMillisecondsMax;
@@ -127,11 +127,11 @@ export function httpFace(deps: HttpDeps): HttpFace {
 async function ended(deps: HttpDeps, exchange: Exchange, address: string, handle: Found['handle']): Promise<void> {
   const { request, response } = exchange;
   try {
-    let answer: Answer;
+    let answer: HttpResponse;
     try {
       answer = await handle(exchange);
     } finally {
-      if (exchange.account === '' && !deps.gate.isOpen()) {
+      if (exchange.account === '' && !deps.authorizer.isOpen()) {
         markAnonymous(request, response);
         deps.anonymous.enterUntilClosed(address, response);
       }

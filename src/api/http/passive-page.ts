@@ -1,6 +1,6 @@
 // Headers for what somebody has stored and a browser may show, from the same origin as the API: people can look at it, and it cannot act.
 
-import type { AnswerHeaders } from './response.js';
+import type { ResponseHeaders } from './response.js';
 
 /**
  * The protection is `sandbox` without `allow-scripts` and `allow-forms`; the rest repeats it, and keeps pages from telling
@@ -18,4 +18,4 @@ const policy = [
   "base-uri 'none'",
 ].join('; ');
 
-export const passivePage: AnswerHeaders = { 'content-security-policy': policy };
+export const passivePage: ResponseHeaders = { 'content-security-policy': policy };

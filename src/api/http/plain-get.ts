@@ -1,7 +1,7 @@
 // The same answer as that of `small-get.ts` or `read-blob.ts`, byte for byte, to a request that Node's server has not seen.
 
 import type { Socket } from 'node:net';
-import { SpareBuffers } from '../../base/async/buffer-pool.js';
+import { BufferPool } from '../../base/async/buffer-pool.js';
 import type { BlobHandle } from '../../base/blob-store.js';
 import { dateAt } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
@@ -17,15 +17,15 @@ type Deps = SmallGetDeps & Pick<ReadBlobDeps, 'store'>;
 
 /** More than the longest head, which stands right before the bytes. */
 const headRoom = 512;
-const wholeSpares = new SpareBuffers(headRoom + limits.laneCopiedBytesMax, limits.laneSparesCountMax);
+const wholeSpares = new BufferPool(headRoom + limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
 const rangeRoom = headRoom + limits.promptReadBytesMax;
-const rangeSpares = new SpareBuffers(rangeRoom, Math.floor(limits.spareBufferBytesMax / rangeRoom));
+const rangeSpares = new BufferPool(rangeRoom, Math.floor(limits.bufferPoolBytesMax / rangeRoom));
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 
 /** Whether it was answered; if not, nothing was done. Never rejects. */
 export function answerPlainGet(deps: Deps, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
-  if (!deps.gate.isOpen()) return false;
+  if (!deps.authorizer.isOpen()) return false;
   return get.range === undefined ? answerWhole(deps, get, socket) : answerRange(deps, get, get.range, socket);
 }
 
@@ -76,7 +76,7 @@ interface Found {
   readonly started: number;
   /** Goes back to `spares` as soon as the system has a copy of all of it. */
   readonly memory: Uint8Array;
-  readonly spares: SpareBuffers;
+  readonly spares: BufferPool;
   /** Where the bytes lie in it. There is room for a head before them. */
   readonly body: ByteRange;
 }

@@ -6,9 +6,9 @@ import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
-import { answerByCondition, answerContent, type ContentAnswer } from './content-response.js';
+import { type ContentAnswer, contentResponse, respondToCondition } from './content-response.js';
 import type { Exchange } from './exchange.js';
-import type { Answer, AnswerHeaders } from './response.js';
+import type { HttpResponse, ResponseHeaders } from './response.js';
 
 export interface ReadBlobDeps {
   readonly store: BlobStore;
@@ -20,7 +20,7 @@ export interface ReadBlobDeps {
 export interface BlobView {
   readonly contentType: string;
   /** Sent with every answer about the blob, beside the headers that all blobs have. */
-  readonly headers: AnswerHeaders;
+  readonly headers: ResponseHeaders;
   /** The size that the blob must have, where it is known: one of another size is `not_found`. */
   readonly size: number | undefined;
 }
@@ -36,7 +36,7 @@ const plainView: BlobView = {
   size: undefined,
 };
 
-export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): Promise<Answer> {
+export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
   return serveBlob(deps, exchange, parseHash(name), plainView);
 }
 
@@ -46,7 +46,7 @@ export async function serveBlob(
   exchange: Exchange,
   hash: BlobHash,
   view: BlobView,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   if (exchange.method === 'HEAD') {
     const [stat] = await store.stat([hash]);
     if (stat === undefined) throw noSuchBlob(hash);
@@ -69,13 +69,13 @@ function answerBlob(exchange: Exchange, random: Random, { hash, size }: Digest, 
   if (view.size !== undefined && view.size !== size) throw noSuchBlob(hash);
   const tag = blobTag(hash);
   const headers = { 'accept-ranges': 'bytes', ...immutableHeaders(exchange, tag), ...view.headers };
-  const unmodified = answerByCondition(exchange, tag, headers);
+  const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return { ...unmodified, parts: [] };
-  return answerContent(exchange, random, { size, tag, contentType: view.contentType, headers });
+  return contentResponse(exchange, random, { size, tag, contentType: view.contentType, headers });
 }
 
 /** For content that never changes under its name. An answer to an account must not get into a cache that others share. */
-export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): AnswerHeaders {
+export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): ResponseHeaders {
   return {
     etag: tag,
     'cache-control': `${account === '' ? 'public' : 'private'}, ${everlasting}`,

@@ -10,7 +10,7 @@ import { SlicePieces } from '../flow/slice-pieces.js';
 import { parseByteRanges } from './byte-ranges.js';
 import type { Exchange } from './exchange.js';
 import { blobVary } from './read-blob.js';
-import type { Answer } from './response.js';
+import type { HttpResponse } from './response.js';
 
 export interface ReadSliceDeps {
   readonly store: BlobStore;
@@ -24,7 +24,7 @@ export async function readSlice(
   { store, outboards }: ReadSliceDeps,
   exchange: Exchange,
   name: string,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const hash = parseHash(name);
   const handle = await store.open(hash);
   if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);

@@ -1,6 +1,6 @@
 // What a route answers a request with. The route returns the answer, and its caller sends it.
 
-export type AnswerHeaders = Readonly<Record<string, string | number | string[]>>;
+export type ResponseHeaders = Readonly<Record<string, string | number | string[]>>;
 
 /** A body that is read while the client takes it. */
 export interface BodyPieces {
@@ -10,19 +10,19 @@ export interface BodyPieces {
   close(): Promise<void>;
 }
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   /** For a body in memory, `content-length` is added where it is missing. */
-  readonly headers: AnswerHeaders;
+  readonly headers: ResponseHeaders;
   /** Not sent in answer to HEAD. */
   readonly body?: Uint8Array | BodyPieces | undefined;
 }
 
-export function jsonAnswer(
+export function jsonResponse(
   status: number,
   value: unknown,
-  headers: AnswerHeaders = {},
-): Answer & { readonly body: Uint8Array } {
+  headers: ResponseHeaders = {},
+): HttpResponse & { readonly body: Uint8Array } {
   const body = Buffer.from(`${JSON.stringify(value)}\n`);
   return { status, headers: { 'content-type': 'application/json', ...headers }, body };
 }
@@ -31,7 +31,7 @@ export function jsonAnswer(
 export class Refusal extends Error {
   constructor(
     override readonly cause: Error,
-    readonly headers: AnswerHeaders,
+    readonly headers: ResponseHeaders,
     readonly status?: number,
   ) {
     super(cause.message);

@@ -3,16 +3,16 @@
 // matches counts. HEAD requests go to the handler of GET, and OPTIONS is answered from the table unless it has a handler.
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import type { Need } from '../auth/principal.js';
+import type { Permission } from '../auth/principal.js';
 import { refuseConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
-import { type Answer, Refusal } from './response.js';
+import { type HttpResponse, Refusal } from './response.js';
 
-export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<Answer> | Answer;
+export type RouteHandler = (exchange: Exchange, ...parts: string[]) => Promise<HttpResponse> | HttpResponse;
 
 export interface RouteMethod {
   /** What its callers must be allowed to do. */
-  readonly need: Need;
+  readonly need: Permission;
   readonly handle: RouteHandler;
   /** The handler checks the conditions of a request. For all other handlers, a change with conditions is refused. */
   readonly isConditional?: boolean | undefined;
@@ -34,8 +34,8 @@ export type DescribeError = (code: ErrorCode, message: string) => unknown;
 /** The handler of a request. `name` is the same for all requests of a kind, for logs and metrics. */
 export interface Found {
   readonly name: string;
-  readonly need: Need;
-  readonly handle: (exchange: Exchange) => Promise<Answer> | Answer;
+  readonly need: Permission;
+  readonly handle: (exchange: Exchange) => Promise<HttpResponse> | HttpResponse;
   readonly describeError?: DescribeError | undefined;
 }
 

@@ -4,7 +4,7 @@ import type { ServingStatus } from '../common/serving-state.js';
 import type { Metrics } from '../metrics/metrics.js';
 import { readBlob } from './read-blob.js';
 import { type ReadSliceDeps, readSlice, sliceType } from './read-slice.js';
-import { jsonAnswer } from './response.js';
+import { jsonResponse } from './response.js';
 import type { Route } from './router.js';
 import { type ServeTreeDeps, serveTree, serveTreeArchive } from './trees/serve-tree.js';
 import { deleteBlob, postBlob, putBlob, type WriteBlobDeps } from './write-blob.js';
@@ -61,7 +61,7 @@ export function routes(deps: RoutesDeps): Route[] {
             // Without a quorum no account can be checked, so this is all that an operator can learn.
             const waiting = awaited.length > 0 && { waiting_for: awaited };
             const body = status === 'read_only' ? { status, reason, ...waiting } : { status };
-            return jsonAnswer(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
+            return jsonResponse(status === 'serving' ? 200 : 503, body, { 'cache-control': 'no-store' });
           },
         },
       },
@@ -70,7 +70,7 @@ export function routes(deps: RoutesDeps): Route[] {
       // A restart does not help a server that waits for its peers or has a full disk, so liveness depends on nothing.
       path: '/livez',
       methods: {
-        GET: { need: 'public', handle: () => jsonAnswer(200, { status: 'alive' }, { 'cache-control': 'no-store' }) },
+        GET: { need: 'public', handle: () => jsonResponse(200, { status: 'alive' }, { 'cache-control': 'no-store' }) },
       },
     },
     {

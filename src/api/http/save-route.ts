@@ -4,7 +4,7 @@
 import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Gate } from '../auth/authorizer.js';
+import type { Authorizer } from '../auth/authorizer.js';
 import { connectionOfRequest } from '../common/peer.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
@@ -12,12 +12,12 @@ import type { Found, Route } from './router.js';
 import { dispositionOf } from './v1/download-file.js';
 
 export interface SaveRouteDeps {
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   /** What answers a GET of this path. */
   find(path: string): Found;
 }
 
-export function saveRoute({ gate, find }: SaveRouteDeps): Route {
+export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
   return {
     path: '/save',
     methods: {
@@ -31,7 +31,7 @@ export function saveRoute({ gate, find }: SaveRouteDeps): Route {
           const { need, handle } = find(exchange.path);
           const { address, certificateName } = connectionOfRequest(exchange.request);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
-          exchange.admitted(gate, await gate.admit(caller, need), need);
+          exchange.admitted(authorizer, await authorizer.admit(caller, need), need);
           const { headers, ...answer } = await handle(exchange);
           return { ...answer, headers: { ...headers, 'content-disposition': dispositionOf({ name }) } };
         },

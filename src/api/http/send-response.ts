@@ -4,12 +4,12 @@
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Exchange } from './exchange.js';
-import type { Answer, AnswerHeaders, BodyPieces } from './response.js';
+import type { BodyPieces, HttpResponse, ResponseHeaders } from './response.js';
 
 const noBytes = new Uint8Array(0);
 
 /** Returns early when the client goes away. */
-export async function sendAnswer(exchange: Exchange, { status, headers, body = noBytes }: Answer): Promise<void> {
+export async function sendAnswer(exchange: Exchange, { status, headers, body = noBytes }: HttpResponse): Promise<void> {
   if (body instanceof Uint8Array) {
     exchange.answer(status, headers, body);
     return;
@@ -24,7 +24,7 @@ export async function sendAnswer(exchange: Exchange, { status, headers, body = n
 async function sendPieces(
   exchange: Exchange,
   status: number,
-  headers: AnswerHeaders,
+  headers: ResponseHeaders,
   pieces: BodyPieces,
 ): Promise<void> {
   const { response } = exchange;

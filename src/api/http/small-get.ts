@@ -4,12 +4,12 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import { SpareBuffers } from '../../base/async/buffer-pool.js';
+import { BufferPool } from '../../base/async/buffer-pool.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { parseHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import type { Gate } from '../auth/authorizer.js';
+import type { Authorizer } from '../auth/authorizer.js';
 import { connectionOf } from '../auth/connection.js';
 import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
@@ -17,7 +17,7 @@ import { blobVary, everlasting } from './read-blob.js';
 
 export interface SmallGetDeps {
   readonly store: Pick<BlobStore, 'readNow'>;
-  readonly gate: Pick<Gate, 'isOpen'>;
+  readonly authorizer: Pick<Authorizer, 'isOpen'>;
   readonly clock: Clock;
   nextCallId(): string;
   readonly onCall: CallObserver;
@@ -29,7 +29,7 @@ const plainPath = /^\/blobs\/([0-9a-f]{64})$/;
 const tellingHeaders = ['range', 'if-range', 'if-match', 'if-none-match', 'content-length', 'transfer-encoding'];
 /** As the router names it. */
 const method = 'GET /blobs/{hash}';
-const spares = new SpareBuffers(limits.laneCopiedBytesMax, limits.laneSparesCountMax);
+const spares = new BufferPool(limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
 
 /** Whether a GET of a blob with these headers gets the whole blob as it is. */
 export function asksForAll(headers: IncomingHttpHeaders): boolean {
@@ -64,8 +64,8 @@ export function recorded(
 
 /** Answers the request, or returns false and has done nothing. */
 export function answerSmallGet(deps: SmallGetDeps, request: NodeRequest, response: NodeResponse): boolean {
-  const { store, gate, clock } = deps;
-  if (request.method !== 'GET' || 'http2' in response || !gate.isOpen()) return false;
+  const { store, authorizer, clock } = deps;
+  if (request.method !== 'GET' || 'http2' in response || !authorizer.isOpen()) return false;
   const { headers } = request;
   const [, hex] = plainPath.exec(request.url ?? '') ?? [];
   // An answer to an earlier request may still be on its way; then this response has no socket.

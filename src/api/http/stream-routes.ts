@@ -13,7 +13,7 @@ import type { Exchange } from './exchange.js';
 import { passivePage } from './passive-page.js';
 import { serveBlob } from './read-blob.js';
 import { readBody } from './request-body.js';
-import { type Answer, type AnswerHeaders, jsonAnswer, piecesOf, Refusal } from './response.js';
+import { type HttpResponse, jsonResponse, piecesOf, Refusal, type ResponseHeaders } from './response.js';
 import type { Route } from './router.js';
 import { decodePart } from './v1/api-route.js';
 
@@ -47,7 +47,7 @@ export function streamRoutes(deps: StreamRoutesDeps): Route[] {
   ];
 }
 
-async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: string): Promise<Answer> {
+async function readStream(deps: StreamRoutesDeps, exchange: Exchange, key: string): Promise<HttpResponse> {
   const { streams, store, random } = deps;
   const stream = await streams.find(key);
   const contentType = stream.contentType || 'application/octet-stream';
@@ -81,7 +81,7 @@ async function* bytesOf(
 function partOf(
   exchange: Exchange,
   size: number,
-): StreamPart & { readonly status: number; readonly headers: AnswerHeaders } {
+): StreamPart & { readonly status: number; readonly headers: ResponseHeaders } {
   const header = exchange.header('if-range') === undefined ? exchange.header('range') : undefined;
   const [, first, last] = /^bytes=(\d{0,15})-(\d{0,19})$/i.exec(header ?? '') ?? ['', '0', ''];
   const isWhole = last === '' && (first === '0' || first === '');
@@ -118,6 +118,6 @@ async function publishBody({ streams }: StreamRoutesDeps, exchange: Exchange, ke
   return writer;
 }
 
-function published({ id, end }: StreamWriter): Answer {
-  return jsonAnswer(200, { stream_id: id, size: end }, { 'cache-control': 'no-store' });
+function published({ id, end }: StreamWriter): HttpResponse {
+  return jsonResponse(200, { stream_id: id, size: end }, { 'cache-control': 'no-store' });
 }

@@ -9,7 +9,7 @@ import { readBatches } from './body-batches.js';
 import { blobTag, requireConditions } from './conditions.js';
 import type { Exchange } from './exchange.js';
 import { consume, declaredBytes, verifiedBody } from './request-body.js';
-import { type Answer, jsonAnswer, Refusal } from './response.js';
+import { type HttpResponse, jsonResponse, Refusal } from './response.js';
 
 export interface WriteBlobDeps {
   readonly store: BlobStore;
@@ -21,12 +21,12 @@ export interface WriteBlobDeps {
 const copiesHeader = 'cairn-copies';
 
 /** 201 when the blob is new, 200 when it was there. `digest_mismatch` when the bytes are not those that the name stands for. */
-export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<Answer> {
+export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
   const { store, keptUntil } = deps;
   const hash = parseHash(name);
   const declared = declaredBytes(exchange);
   refuseOtherThanWholeBlobs(exchange);
-  const copiesMin = wantedCopies(exchange);
+  const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
   const [stat] = await store.stat([hash], { kept: true, copiesMin });
   requireConditions(exchange, stat && blobTag(hash));
@@ -47,16 +47,16 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
 }
 
 /** 201 when the blob is new, 200 when it was there; either way with its location and digest. */
-export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<Answer> {
+export async function postBlob({ store, keptUntil }: WriteBlobDeps, exchange: Exchange): Promise<HttpResponse> {
   const declared = declaredBytes(exchange);
   refuseOtherThanWholeBlobs(exchange);
   const until = keptUntil?.();
-  const options = { signal: exchange.signal, copiesMin: wantedCopies(exchange) };
+  const options = { signal: exchange.signal, copiesMin: wantedReplicas(exchange) };
   return answerWritten(exchange, await store.write(readBatches(exchange, declared), options), until);
 }
 
 /** 204, 404, or 409 for a blob that something needs, unless `force=true` is asked for. */
-export async function deleteBlob(store: BlobStore, exchange: Exchange, name: string): Promise<Answer> {
+export async function deleteBlob(store: BlobStore, exchange: Exchange, name: string): Promise<HttpResponse> {
   const hash = parseHash(name);
   const force = isForced(exchange);
   const [stat] = await store.stat([hash]);
@@ -81,7 +81,7 @@ function isForced({ query }: Exchange): boolean {
 }
 
 /** On how many nodes the client wants the blob before it is answered; undefined if it does not say. */
-export function wantedCopies(exchange: Pick<Exchange, 'header'>): number | undefined {
+export function wantedReplicas(exchange: Pick<Exchange, 'header'>): number | undefined {
   const text = exchange.header(copiesHeader);
   if (text === undefined) return undefined;
   if (/^\d{1,9}$/.test(text)) return Number(text);
@@ -92,14 +92,14 @@ function answerWritten(
   exchange: Exchange,
   { digest: { hash, size }, existed, copies }: Pick<WriteResult, 'digest' | 'existed' | 'copies'>,
   keptUntil: number | undefined,
-): Answer {
+): HttpResponse {
   const headers = {
     etag: blobTag(hash),
     location: exchange.locationOf(`/blobs/${hashHex(hash)}`),
     ...(keptUntil !== undefined && { 'cairn-kept-until': dateAt(keptUntil).toUTCString() }),
     ...(copies !== undefined && { [copiesHeader]: `${copies}` }),
   };
-  return jsonAnswer(existed ? 200 : 201, { digest: formatHash(hash), size }, headers);
+  return jsonResponse(existed ? 200 : 201, { digest: formatHash(hash), size }, headers);
 }
 
 /** A part of a blob, or its compressed form, has another digest than the blob. */

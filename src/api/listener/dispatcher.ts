@@ -9,21 +9,21 @@ import { hasTwoHosts, mendAuthority, mendTarget } from '../common/authority.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { RequestListener, RequestListeners, StreamListener } from '../common/request-listener.js';
 import type { ServingStatus } from '../common/serving-state.js';
-import type { HttpFace } from '../http/http-handler.js';
-import type { Lane } from '../rpc/fast-path/fast-path.js';
+import type { HttpHandler } from '../http/http-handler.js';
+import type { FastPath } from '../rpc/fast-path/fast-path.js';
 import type { Cors } from './cors.js';
-import type { Guard } from './origin-check.js';
+import type { OriginCheck } from './origin-check.js';
 
 export interface FrontDeps {
-  readonly guard: Guard;
+  readonly originCheck: OriginCheck;
   readonly cors: Cors;
   /** Undefined on a port without RPC, where the paths of RPCs are unknown. */
   readonly rpc: ((fallback: RequestListener) => RequestListener) | undefined;
   /** Undefined where the general handler serves every call. */
-  readonly lane: Lane | undefined;
+  readonly lane: FastPath | undefined;
   /** Undefined on a port without RPC. */
   readonly nodeCalls: NodeCalls | undefined;
-  readonly http: HttpFace;
+  readonly http: HttpHandler;
   /** On a port for RPC alone everything else is `not_found`. */
   readonly servesHttp: boolean;
   readonly serving: { readonly status: ServingStatus };
@@ -32,11 +32,11 @@ export interface FrontDeps {
 /** What answers the other nodes of the cluster: from this node's own store, and with what nodes alone may do. */
 export interface NodeCalls {
   readonly handler: RequestListener;
-  readonly lane: Lane | undefined;
+  readonly lane: FastPath | undefined;
 }
 
 /** The lane that a call may take; undefined for calls of the general handler. */
-export type LaneChoice = (headers: IncomingHttpHeaders, path: string | undefined) => Lane | undefined;
+export type FastPathChoice = (headers: IncomingHttpHeaders, path: string | undefined) => FastPath | undefined;
 
 const agentPath = `/${AgentService.typeName}/`;
 
@@ -49,11 +49,11 @@ export function isForNodes(headers: IncomingHttpHeaders, path: string | undefine
 export type Entrance = (...[request, response]: Parameters<RequestListener>) => boolean;
 
 export function createEntrance({
-  guard,
+  originCheck,
   cors,
   http,
   serving,
-}: Pick<FrontDeps, 'guard' | 'cors' | 'http' | 'serving'>): Entrance {
+}: Pick<FrontDeps, 'originCheck' | 'cors' | 'http' | 'serving'>): Entrance {
   return (request, response) => {
     // The client should take its next request to a server that stays.
     if (serving.status === 'draining' && 'shouldKeepAlive' in response) response.shouldKeepAlive = false;
@@ -61,7 +61,7 @@ export function createEntrance({
     mendAuthority(request);
     const refusal = hasTwoHosts(request)
       ? new CairnError('invalid_argument', 'a request has one Host')
-      : guard(request);
+      : originCheck(request);
     if (refusal === undefined) return !cors(request, response);
     http.refuse(request, response, refusal);
     return false;
@@ -69,17 +69,17 @@ export function createEntrance({
 }
 
 /** The same for calls that a lane takes before they become requests. A refused call becomes one, and is answered as such. */
-export function laneStreams({
-  guard,
+export function fastPathStreams({
+  originCheck,
   cors,
-  laneFor,
-}: Pick<FrontDeps, 'guard' | 'cors'> & { readonly laneFor: LaneChoice }): StreamListener {
+  fastPathFor,
+}: Pick<FrontDeps, 'originCheck' | 'cors'> & { readonly fastPathFor: FastPathChoice }): StreamListener {
   return (stream) => {
     const { headers } = stream;
-    const answer = laneFor(headers, headers[':path'])?.matchStream(stream);
+    const answer = fastPathFor(headers, headers[':path'])?.matchStream(stream);
     if (answer === undefined) return false;
     mendAuthority({ headers });
-    if (guard({ headers }) !== undefined) return false;
+    if (originCheck({ headers }) !== undefined) return false;
     answer(corsHeaders(cors, headers));
     return true;
   };
@@ -87,15 +87,17 @@ export function laneStreams({
 
 /** The same for GETs of blobs that were not parsed as a whole. Those that are refused become requests, too. */
 export function plainGets({
-  guard,
+  originCheck,
   cors,
   serving,
   httpNow,
-}: Pick<FrontDeps, 'guard' | 'cors' | 'serving'> & { readonly httpNow: () => HttpFace | undefined }): GetListener {
+}: Pick<FrontDeps, 'originCheck' | 'cors' | 'serving'> & {
+  readonly httpNow: () => HttpHandler | undefined;
+}): GetListener {
   return {
     admits(headers) {
       mendAuthority({ headers });
-      if (isForNodes(headers, undefined) || guard({ headers }) !== undefined) return false;
+      if (isForNodes(headers, undefined) || originCheck({ headers }) !== undefined) return false;
       return Object.keys(corsHeaders(cors, headers)).length === 0 && httpNow()?.gets.admits(headers) === true;
     },
     // A server that drains ends the connection with its next answer.
@@ -103,7 +105,7 @@ export function plainGets({
   };
 }
 
-export function createFront(deps: FrontDeps): RequestListeners {
+export function createDispatcher(deps: FrontDeps): RequestListeners {
   const { rpc, nodeCalls, http, servesHttp } = deps;
   const fallback: RequestListener = servesHttp
     ? http.handler
@@ -116,9 +118,9 @@ export function createFront(deps: FrontDeps): RequestListeners {
       if (nodeCalls !== undefined && isForNodes(request.headers, request.url)) nodeCalls.handler(request, response);
       else handler(request, response);
     },
-    streams: laneStreams({
+    streams: fastPathStreams({
       ...deps,
-      laneFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.lane : deps.lane),
+      fastPathFor: (headers, path) => (isForNodes(headers, path) ? nodeCalls?.lane : deps.lane),
     }),
     gets: servesHttp ? plainGets({ ...deps, httpNow: () => http }) : undefined,
   };

@@ -17,9 +17,9 @@ export interface GuardDeps {
 }
 
 /** Says why a request is refused (`permission_denied`), or undefined for a good one. */
-export type Guard = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
+export type OriginCheck = (request: Pick<NodeRequest, 'headers'>) => CairnError | undefined;
 
-export function loopbackGuard({ allowedHosts, corsOrigins }: GuardDeps): Guard {
+export function loopbackOriginCheck({ allowedHosts, corsOrigins }: GuardDeps): OriginCheck {
   const ours = new Set(allowedHosts.map((host) => host.toLowerCase()));
   const isGood = rememberingHosts((host) => isOurs(hostName(host), ours));
   const refuseForeign = originCheck(corsOrigins);
@@ -41,7 +41,7 @@ export interface ExposedGuardDeps extends Pick<GuardDeps, 'corsOrigins'> {
 }
 
 /** The guard of a server that other machines can reach. */
-export function exposedGuard({ corsOrigins, asksForCertificates }: ExposedGuardDeps): Guard {
+export function exposedOriginCheck({ corsOrigins, asksForCertificates }: ExposedGuardDeps): OriginCheck {
   const refuseForeign = originCheck(corsOrigins);
   return ({ headers }) => {
     const { authorization } = headers;
@@ -53,7 +53,7 @@ export function exposedGuard({ corsOrigins, asksForCertificates }: ExposedGuardD
 /** Refuses pages of other origins than those configured and the server's own, as `host` names it. */
 function originCheck(corsOrigins: readonly string[]) {
   const allowsEveryOrigin = corsOrigins.includes('*');
-  return (headers: Parameters<Guard>[0]['headers'], host: string): CairnError | undefined => {
+  return (headers: Parameters<OriginCheck>[0]['headers'], host: string): CairnError | undefined => {
     const { origin } = headers;
     if (allowsEveryOrigin) return undefined;
     if (origin === undefined) {

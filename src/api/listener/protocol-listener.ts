@@ -34,7 +34,7 @@ interface OtherConnection {
 
 export type Http2Kind = 'own' | 'node';
 
-export interface PortDeps {
+export interface ProtocolListenerDeps {
   /** Answers every request of both HTTP versions, also those that wait for `100 Continue` before they send a body. */
   readonly handler: RequestListeners['handler'];
   /** Asked first about every stream of HTTP/2. */
@@ -57,7 +57,7 @@ export interface PortDeps {
   readonly headersMilliseconds?: number | undefined;
 }
 
-export interface Port extends Pick<Listener, 'listen'> {
+export interface ProtocolListener extends Pick<Listener, 'listen'> {
   /** Takes a connection that another listener has accepted. */
   accept(socket: Socket): void;
   /** Takes a connection that came in elsewhere, and was decrypted there. */
@@ -117,7 +117,7 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
   socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
 }
 
-function createInnerHttp1(deps: PortDeps, handler: RequestListener): Http1Server {
+function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener): Http1Server {
   const server = createHttp1Server(
     {
       ServerResponse: PatientResponse,
@@ -135,7 +135,7 @@ function createInnerHttp1(deps: PortDeps, handler: RequestListener): Http1Server
   return server;
 }
 
-export function createPort(deps: PortDeps): Port {
+export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolListener {
   const { logger } = deps;
   const handler: RequestListener = (request, response) => {
     try {

@@ -20,7 +20,7 @@ export interface LmofFaceDeps extends LmofSessionDeps {
 }
 
 /** Takes sockets whose first bytes say LMOF. The caller runs the connection. */
-export function lmofFace(deps: LmofFaceDeps): (socket: Socket) => LmofConnection {
+export function lmofHandler(deps: LmofFaceDeps): (socket: Socket) => LmofConnection {
   const { clock, budget, logger, nextCallId, onCall } = deps;
   return (socket) => {
     const connection = connectionOf(socket);

@@ -9,9 +9,9 @@ import { CairnError } from '../../base/errors.js';
 import { resolveRange } from '../../base/range.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { FileService } from '../../names/file/file-service.js';
-import type { Gate } from '../auth/authorizer.js';
+import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
-import type { Need } from '../auth/principal.js';
+import type { Permission } from '../auth/principal.js';
 import { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { LmofSession } from './lmof-connection.js';
 import type { Answers, AnyAnswer, AnyRequest, AuthRequest, Replica, Requests } from './lmof-messages.js';
@@ -20,11 +20,11 @@ import type { Action } from './message-types.js';
 export interface LmofSessionDeps {
   readonly files: FileService;
   readonly cluster: Cluster;
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   readonly clock: Clock;
 }
 
-const needs: Readonly<Record<Action, Need>> = {
+const needs: Readonly<Record<Action, Permission>> = {
   UPLOAD: 'write',
   DOWNLOAD: 'read',
   DELETE: 'delete',
@@ -34,17 +34,17 @@ const needs: Readonly<Record<Action, Need>> = {
 };
 
 export function lmofSession(deps: LmofSessionDeps, connection: Connection, socket: Duplex): LmofSession {
-  const { files, cluster, gate, clock } = deps;
+  const { files, cluster, authorizer, clock } = deps;
   /** The credentials of the last successful AUTH, written as the `Authorization` header of HTTP. */
   let authorization: string | undefined;
   let account = '';
   let stopWatching = () => {};
-  const admit = async (need: Need, presented = authorization) => {
-    const principal = await gate.admit({ ...connection, authorization: presented }, need);
+  const admit = async (need: Permission, presented = authorization) => {
+    const principal = await authorizer.admit({ ...connection, authorization: presented }, need);
     if (need === 'public') return principal;
     account = principal.name;
     stopWatching();
-    if (!socket.destroyed) stopWatching = gate.watch(principal, 'account', () => socket.destroy());
+    if (!socket.destroyed) stopWatching = authorizer.watch(principal, 'account', () => socket.destroy());
     return principal;
   };
   socket.once('close', () => stopWatching());
@@ -103,7 +103,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
     get account() {
       return account;
     },
-    isAnonymous: () => authorization === undefined && account === '' && !gate.isOpen(),
+    isAnonymous: () => authorization === undefined && account === '' && !authorizer.isOpen(),
     async admit(action) {
       await admit(needs[action]);
     },
@@ -128,7 +128,7 @@ function ifExistsOf(text: string | undefined): 'version' | 'fail' {
 async function findReplicas(cluster: Cluster): Promise<(blob: BlobHash) => readonly Replica[]> {
   const addresses = new Map((await cluster.info()).nodes.map(({ nodeId, address }) => [nodeId, address]));
   return (blob) =>
-    cluster.keepersOf(blob).map((nodeId, i) => ({
+    cluster.replicasOf(blob).map((nodeId, i) => ({
       node_id: nodeId,
       address: addresses.get(nodeId) ?? '',
       role: i === 0 ? 'primary' : 'secondary',

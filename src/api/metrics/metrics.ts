@@ -164,9 +164,9 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     observeStore: (operation) => operations.observe(operation),
     observeLookup({ namespace, isHit }) {
       // Clients choose namespaces, and each that is counted by itself stays in memory.
-      const hasRoom =
+      const hasSpace =
         namespaces.size < limits.namespacesCountedMax && namespace.length <= limits.countedNamespaceCharactersMax;
-      const isNamed = namespaces.has(namespace) || hasRoom;
+      const isNamed = namespaces.has(namespace) || hasSpace;
       if (isNamed) namespaces.add(namespace);
       keyLookups.inc({ namespace: isNamed ? namespace : 'others', outcome: isHit ? 'hit' : 'miss' });
     },

@@ -13,7 +13,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
-import { needOfMethod } from '../auth/method-permissions.js';
+import { permissionOfMethod } from '../auth/method-permissions.js';
 import { nobody, type Principal } from '../auth/principal.js';
 import { connectionOfRequest, sessionOf } from '../common/peer.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
@@ -31,7 +31,7 @@ import { mendHeader } from './call/request-header.js';
 import { type CallRecord, nodeRequestKey, type RpcDeps } from './call/rpc-deps.js';
 import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
-import type { Lane } from './fast-path/fast-path.js';
+import type { FastPath } from './fast-path/fast-path.js';
 import { rpcRoutes } from './rpc-routes.js';
 
 /** Larger than any answer, so that none is compressed. Routes whose answers shrink well set a lower bound. */
@@ -44,7 +44,7 @@ const compressNothing = 0xffff_ffff;
 export function rpcHandler(
   deps: RpcDeps,
   fallback: RequestListener,
-  lane?: Lane,
+  lane?: FastPath,
   routes = rpcRoutes(deps),
 ): RequestListener {
   const router = createConnectRouter({
@@ -62,10 +62,10 @@ export function rpcHandler(
       fallback(request, response);
       return;
     }
-    const answerOnLane = lane?.matchRequest(request, response);
-    if (answerOnLane === undefined)
+    const serveOnFastPath = lane?.matchRequest(request, response);
+    if (serveOnFastPath === undefined)
       answer(deps, handler, request, response).catch((error) => failResponse(deps.logger, response, error));
-    else answerOnLane();
+    else serveOnFastPath();
   };
 }
 
@@ -191,7 +191,7 @@ function endWhenRevoked(
   principal: Principal,
   response: NodeResponse,
 ): void {
-  const stop = watchRevocation?.(principal, needOfMethod(call.method), () => response.destroy());
+  const stop = watchRevocation?.(principal, permissionOfMethod(call.method), () => response.destroy());
   if (stop !== undefined) response.once('close', stop);
 }
 

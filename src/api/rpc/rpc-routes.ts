@@ -42,7 +42,7 @@ import { streamService } from './services/stream-service.js';
 import { treeService } from './services/tree-service.js';
 
 /** Answers of names and text are compressed for clients that accept it; blobs hardly shrink, and digests not at all. */
-const asText = { compressMinBytes: limits.answerCompressBytesMin };
+const asText = { compressMinBytes: limits.responseCompressBytesMin };
 
 export function rpcRoutes(deps: RpcDeps): (router: ConnectRouter) => void {
   // Reflection and health name only the services that this server has.

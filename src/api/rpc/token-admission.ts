@@ -5,14 +5,14 @@
 
 import { CairnError } from '../../base/errors.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
-import type { Gate } from '../auth/authorizer.js';
-import { needOfMethod } from '../auth/method-permissions.js';
+import type { Authorizer } from '../auth/authorizer.js';
+import { permissionOfMethod } from '../auth/method-permissions.js';
 import { everybody } from '../auth/principal.js';
 import type { Admission, RpcDeps } from './call/rpc-deps.js';
 import { looksLikeToken } from './call/transport-tokens.js';
 
 export interface AdmissionDeps extends Pick<RpcDeps, 'tokens' | 'tokenHolders'> {
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   /** `required`: Transport calls without a good token are refused. `optional`: unknown tokens are ignored and counted. */
   readonly transportTokens: 'optional' | 'required';
 }
@@ -23,10 +23,10 @@ const tokenHeader = 'x-cairn-transport-token';
 
 /** Admits calls as the gate does, and fails as it does. `unauthenticated` and `overloaded` may also be about transport tokens. */
 export function admission(deps: AdmissionDeps): Admission {
-  const { gate, transportTokens } = deps;
+  const { authorizer, transportTokens } = deps;
   return (method, header, caller, session) => {
     const presentsNothing = caller.authorization === undefined && header.get(tokenHeader) === null;
-    if (presentsNothing && transportTokens === 'optional' && gate.isOpen()) return everybody;
+    if (presentsNothing && transportTokens === 'optional' && authorizer.isOpen()) return everybody;
     return admit(deps, method, header, caller, session);
   };
 }
@@ -35,13 +35,13 @@ function admit(
   deps: AdmissionDeps,
   ...[method, header, caller, session]: Parameters<Admission>
 ): ReturnType<Admission> {
-  const need = needOfMethod(method);
-  if (!method.startsWith(`${Transport.typeName}/`)) return deps.gate.admit(caller, need);
+  const need = permissionOfMethod(method);
+  if (!method.startsWith(`${Transport.typeName}/`)) return deps.authorizer.admit(caller, need);
   const token = redeemToken(deps, header, session);
   const presentsAccount = caller.authorization !== undefined && bearerToken(header) === undefined;
-  if (presentsAccount) return deps.gate.admit(caller, need);
+  if (presentsAccount) return deps.authorizer.admit(caller, need);
   const holder = token === undefined ? undefined : deps.tokenHolders.holder(token, session);
-  return deps.gate.admit(holder ?? { ...caller, authorization: undefined }, need);
+  return deps.authorizer.admit(holder ?? { ...caller, authorization: undefined }, need);
 }
 
 /**

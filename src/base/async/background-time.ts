@@ -16,7 +16,7 @@ export class BackgroundTime {
   /** Milliseconds to rest after so many of work, but at most `restMax`. */
   restAfter(worked: number, restMax = Number.POSITIVE_INFINITY): number {
     const now = this.#clock.monotonic();
-    this.#restedAt = Math.max(now, this.#restedAt) + Math.min(restMax, (limits.backgroundTimeParts - 1) * worked);
+    this.#restedAt = Math.max(now, this.#restedAt) + Math.min(restMax, (limits.backgroundTimeDivisor - 1) * worked);
     return Math.min(restMax, this.#restedAt - now);
   }
 }

@@ -1,7 +1,7 @@
 // Keeps buffers of one size for reuse. Allocating memory for every small task costs page faults, and makes the garbage
 // collector run, which counts the bytes outside its heap. A buffer that is never given back is merely not reused.
 
-export class SpareBuffers {
+export class BufferPool {
   readonly #length: number;
   readonly #countMax: number;
   readonly #spares: Uint8Array[] = [];

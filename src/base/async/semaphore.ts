@@ -1,6 +1,6 @@
 // Bounds how much work of one kind is under way. What finds no place waits for its turn.
 
-export class Places {
+export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
   readonly #underWay = new Set<Promise<unknown>>();

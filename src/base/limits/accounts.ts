@@ -12,10 +12,10 @@ export const accountsLimits = {
   /**
    * Time between checks of the certificate files for changes, and time before a certificate's end at which a warning is given.
    */
-  certificatesLookMilliseconds: 10_000,
+  certificatesPollMilliseconds: 10_000,
   certificateEndMilliseconds: 14 * 24 * 3600 * 1000,
   /** Passwords hashed at the same time, which takes 32 MiB each, and passwords that wait for it; further logins are refused. */
-  passwordHashesAtOnceCountMax: 2,
+  passwordHashesConcurrencyMax: 2,
   passwordHashesWaitingCountMax: 64,
   /** Characters of a password: room for a sentence, which costs nothing noticeable to hash. */
   passwordCharactersMin: 8,

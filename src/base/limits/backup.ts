@@ -8,7 +8,7 @@ export const backupLimits = {
   backupPageBytesMax: mib,
   /** Blobs that are copied together have at most `batchReadBytesMax`, and are so many. So many copies are made at once. */
   backupBatchCountMax: 1024,
-  backupCopiesAtOnceCountMax: 4,
+  backupCopiesConcurrencyMax: 4,
   /** Names in one message about what is damaged or left out. */
   backupNamedCountMax: 10,
   /** Rows in one transaction that restores a single item. */

@@ -11,7 +11,7 @@ export const bucketLimits = {
   bucketCommitBlobsCountMax: 4096,
   /** A commit that is not full begins when the one before has ended, or so long after it began. */
   bucketCommitMilliseconds: 50,
-  bucketCommitsAtOnceCountMax: 8,
+  bucketCommitsConcurrencyMax: 8,
   /** Bytes of blobs that wait to be committed; further writes wait for room. */
   bucketQueueBytesMax: 64 * mib,
   /** What a commit holds stands in the metadata, too, if it has no more bytes than this: then nobody has to fetch it. */
@@ -35,9 +35,9 @@ export const bucketLimits = {
   /** How long a reader that finds an object missing waits for the other blobs of that object to be marked as damaged. */
   bucketLostWaitMilliseconds: 2000,
   /** How long a call waits for the object store and the metadata before it fails with `unavailable`. */
-  bucketPatienceMilliseconds: 20_000,
+  bucketTimeoutMilliseconds: 20_000,
   /** How long it waits for the end of a deletion: somebody who has begun one may have died. */
-  bucketLeavingPatienceMilliseconds: 40_000,
+  bucketPendingDeleteTimeoutMilliseconds: 40_000,
   /** Pauses between attempts while the object store or the metadata is away. */
   bucketRetryMilliseconds: { first: 50, most: 2000 },
   /** How often an object is read before it is taken for damaged, or lost. */
@@ -53,7 +53,7 @@ export const bucketLimits = {
    * that, a few at once, and each entry remembered by so many bits.
    */
   bucketRemarksCountMin: 10_000,
-  bucketMentionsReadAtOnceCountMax: 4,
+  bucketMentionsReadConcurrencyMax: 4,
   bucketMentionBits: 10,
   bucketMentionsBytesMax: 64 * mib,
   /** Discarded objects that are remembered until they can be deleted. Others are found when their session is over. */
@@ -61,20 +61,20 @@ export const bucketLimits = {
   /** Bytes of an object that are read to learn what it has, if its first record is not known to be longer. */
   bucketContentsReadBytes: 64 * kib,
   /** One node lists the bucket so long after its start, or the end of another, and then so often, to find what was left over. */
-  bucketFirstSweepMilliseconds: 30_000,
-  bucketSweepMilliseconds: 24 * 3_600_000,
+  bucketFirstOrphanScanMilliseconds: 30_000,
+  bucketOrphanScanMilliseconds: 24 * 3_600_000,
   /** After so long, whoever only reads a bucket would tidy it up: never. */
   bucketReaderUpkeepMilliseconds: 2 ** 31 - 1,
   /** What is said to fit into a bucket besides what it has, since nobody knows. */
-  bucketRoomBytes: 2 ** 50,
+  bucketCapacityBytes: 2 ** 50,
   /** How often it is written to the bucket how far the metadata has come. */
   bucketKnownMilliseconds: 3_600_000,
   /** Bytes of a large blob that are read at once to check it. */
-  bucketScrubBytesAtOnce: 8 * mib,
+  bucketScrubReadBytes: 8 * mib,
   /** Notes that a call reads at once: for each, a MiB may have to be fetched. */
-  bucketNotesAtOnceCountMax: 32,
+  bucketKeyRecordsConcurrencyMax: 32,
   /** Blobs that are deleted together. */
-  bucketDeletedAtOnceCountMax: 4096,
+  bucketDeleteBatchCountMax: 4096,
   /** Unit of the cache of objects on the local disk. */
   cachePageBytes: 64 * kib,
   /** Blobs that were written together are often read together: so many bytes around a small one are fetched with it. */

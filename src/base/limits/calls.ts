@@ -4,7 +4,7 @@ const kib = 1024;
 const mib = 1024 * kib;
 
 export const callsLimits = {
-  /** Digests in one NegotiateBlobs or FindMissing request: the answer that lists them all still fits `answerBytesMax`. */
+  /** Digests in one NegotiateBlobs or FindMissing request: the answer that lists them all still fits `responseBytesMax`. */
   digestsPerRequestCountMax: 65_536,
   /** Items in one batch call. */
   batchItemsCountMax: 4096,
@@ -24,15 +24,15 @@ export const callsLimits = {
   /** Characters of an error message that a caller gets. Longer ones lose their middle. */
   errorMessageCharactersMax: 1024,
   /** Size that responses are cut to, by pages or items; stock gRPC clients refuse 4 MiB. */
-  answerBytesMax: 3 * mib,
+  responseBytesMax: 3 * mib,
   /** Shorter answers are not worth compressing. */
-  answerCompressBytesMin: kib,
+  responseCompressBytesMin: kib,
   listPageCountDefault: 1000,
   listPageCountMax: 10_000,
   /** A call may take a second for so many bytes, both ways together, before it counts as slow. */
   slowTransferBytes: mib,
-  /** Notes in one answer, which are up to `noteBytesMax` long. */
-  notesInAnswerCountMax: 128,
+  /** Notes in one answer, which are up to `keyRecordBytesMax` long. */
+  keyRecordsInResponseCountMax: 128,
   /** For lists made for people: accounts, tokens, named trees. */
   shortPageCountDefault: 20,
   shortPageCountMax: 100,

@@ -51,11 +51,11 @@ export const clientLimits = {
   putGroupCountMax: 4096,
   putGroupBytesMax: 16 * mib,
   /** Groups that `putMany` has taken from its source, but whose uploads have not all started. */
-  putGroupsUnderWayCountMax: 2,
+  putGroupsInFlightCountMax: 2,
   /** Blobs up to this size are sent together in BatchWrite, at most `batchWriteBytesMax` of them in one message. */
   batchedBlobBytesMax: 64 * kib,
   batchWriteBytesMax: 4 * mib,
-  /** Blobs asked for in one BatchRead: their sum leaves room for the envelope below `answerBytesMax`. */
+  /** Blobs asked for in one BatchRead: their sum leaves room for the envelope below `responseBytesMax`. */
   batchReadBytesMax: 2 * mib + 512 * kib,
   /** Bytes of one message of an upload. */
   uploadChunkBytes: mib,
@@ -81,7 +81,7 @@ export const clientLimits = {
   /** Parts of content that can be read again grow up to this, as long as each takes less time than that. Proxies limit them, too. */
   filePartBytesMax: 256 * mib,
   filePartMilliseconds: 1000,
-  fileAnswerBytesMax: 16 * mib,
+  fileResponseBytesMax: 16 * mib,
   /** Memory of each connection of the file client for what it reads. */
   fileReadBytes: 256 * kib,
   /** From this length on, it is worth a connection to pass by Node's parser. */

@@ -10,9 +10,9 @@ export const clusterLimits = {
   /** A node that is away for longer is not waited for any more: others make the copies that it had. */
   nodeAwayMillisecondsMax: 15 * 60_000,
   /** Groups that a node is to fill next, so that it never waits for a change of the placement. */
-  groupsJoinedAtOnceCountMax: 24,
+  backfillsAssignedCountMax: 24,
   /** How long a new cluster waits for all its founders before it decides where blobs lie, and how long a node that starts waits for that. */
-  foundersMillisecondsMax: 10_000,
+  bootstrapMillisecondsMax: 10_000,
   firstPlacementMillisecondsMax: 15_000,
   /** Blobs that are read at once because another node wants them verified. */
   verifyConcurrencyMax: 4,
@@ -21,9 +21,9 @@ export const clusterLimits = {
   recoveryTasksWaitingCountMax: 16,
   recoveryTasksCountMax: 256,
   /** Pause between questions of a client how far its task is. */
-  recoveryQuestionMilliseconds: 300,
+  recoveryPollMilliseconds: 300,
   /** Tasks whose progress one transaction writes, and old ones that it deletes. */
-  tasksWrittenAtOnceCountMax: 32,
+  tasksPerTxnCountMax: 32,
   /** Bytes of an event that a caller sends, and ids of one question about nodes or files. */
   eventBytesMax: 65_536,
   batchGetCountMax: 1000,
@@ -36,7 +36,7 @@ export const clusterLimits = {
   suspectHeartbeatsCount: 3,
   offlineHeartbeatsCount: 10,
   /** Another node becomes the steward when the present one has not renewed its row for so long. */
-  stewardSilenceMillisecondsMax: 8000,
+  coordinatorSilenceMillisecondsMax: 8000,
   /** A node that stops takes so long at most to say so. */
   leaveMillisecondsMax: 3000,
   /** What the steward has told of the nodes is told again for so long. */

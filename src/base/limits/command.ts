@@ -48,9 +48,9 @@ export const commandLimits = {
   watchRetryMilliseconds: { first: 200, most: 10_000 },
   /** Time between scans of a directory that cannot be watched, and of a watched one that has reported no change. */
   watchPollMilliseconds: 5000,
-  watchLookMilliseconds: 60_000,
+  watchRescanMilliseconds: 60_000,
   /** Such scans take at most one part in this many of the time. */
-  watchLookRestFactor: 100,
+  watchRescanRestFactor: 100,
   /** How often a watch stores a file that keeps changing, and how long the file must be unchanged to be stored sooner. */
   restlessFileMilliseconds: 60_000,
   fileRestMilliseconds: 2000,

@@ -8,7 +8,7 @@ export const diskLimits = {
   logHeldBytesMax: 64 * kib,
   logRetryMilliseconds: 1000,
   /** Longest note about its holder in a locked file. */
-  lockNoteBytesMax: 64,
+  lockOwnerTextBytesMax: 64,
   /** A segment that has reached this size takes no further record. */
   segmentBytesTarget: 256 * mib,
   /** Records that compaction appends at the same time. */
@@ -32,16 +32,16 @@ export const diskLimits = {
   tableSaveLogBytesMin: 256 * mib,
   tableSaveLogBytesPerByte: 8,
   /** On a small disk a segment takes one part in this many of the disk, but at least `segmentBytesMin`. */
-  segmentDiskParts: 64,
+  segmentDiskDivisor: 64,
   segmentBytesMin: mib,
-  /** Size of the reserve for the moment when the disk is full; on a small disk, one part in `reserveDiskParts` of the disk. */
+  /** Size of the reserve for the moment when the disk is full; on a small disk, one part in `reserveDiskDivisor` of the disk. */
   reserveBytes: 32 * mib,
-  reserveDiskParts: 8,
+  reserveDiskDivisor: 8,
   /**
-   * Writing the reserve must leave one part in `reserveSpareParts` of its size free. If
+   * Writing the reserve must leave one part in `reserveMarginDivisor` of its size free. If
    * this many times its size is free when the store opens, the reserve is written later.
    */
-  reserveSpareParts: 4,
+  reserveMarginDivisor: 4,
   reserveSoonFactor: 64,
   /** Size of the random pieces that the reserve is made of, and how many of them each step writes. */
   reservePieceBytes: 64 * kib,

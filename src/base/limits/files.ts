@@ -23,13 +23,13 @@ export const filesLimits = {
    * A chunk up to this size, as are all that are cut by contents, is
    * gathered in memory before it is stored, if the budget allows it.
    */
-  gatheredChunkBytesMax: 4 * mib,
+  bufferedChunkBytesMax: 4 * mib,
   /** Bytes of its chunk that an upload may hold without asking the budget. */
-  gatheredChunkBytesMin: 64 * kib,
+  bufferedChunkBytesMin: 64 * kib,
   /** Bytes of an upload that are cut and hashed in one turn of the event loop. */
   uploadSliceBytes: mib,
   /** Chunks of one upload on their way to the disk while the next one is gathered. */
-  chunkWritesUnderWayCountMax: 4,
+  chunkWritesInFlightCountMax: 4,
   /** Length of a file's name in UTF-8. */
   fileNameBytesMax: 1024,
   filesPageCountDefault: 20,
@@ -55,11 +55,11 @@ export const filesLimits = {
   /** Length of the name that the sender of an upload session gives itself. */
   uploadSenderCharactersMax: 64,
   /** Versions that one transaction adds to as many files. Each takes up to four operations, of `kvOperationsCountMax`. */
-  versionsAddedAtOnceCountMax: 32,
+  versionsPerTxnCountMax: 32,
   /** Versions in all transactions that are made at the same time. */
-  versionsTakenAtOnceCountMax: 512,
+  versionsInFlightCountMax: 512,
   /** Files that one transaction deletes. Each takes three operations, of `kvOperationsCountMax`. */
-  filesDeletedAtOnceCountMax: 32,
+  filesDeletedPerTxnCountMax: 32,
   /**
    * Attempts at a change of a file or a tree's name that conflicts with other changes, and the pauses between them: some seconds, since
    * other servers do not wait for whoever they outrun.

@@ -11,10 +11,10 @@ export const gatewayLimits = {
   /** Characters of a key, and of the namespace that it is in. */
   referenceNameCharactersMax: 2048,
   /** Keys that one request of Turborepo asks about. */
-  keysAskedForCountMax: 10_000,
+  keysRequestedCountMax: 10_000,
   /** Characters of a ByteStream resource's name. */
   resourceNameCharactersMax: 4096,
-  /** What clients of the Remote Execution API are told to put into one batch: the answer with it still fits `answerBytesMax`. */
+  /** What clients of the Remote Execution API are told to put into one batch: the answer with it still fits `responseBytesMax`. */
   remoteBatchBytesMax: 2 * mib - 256 * kib,
   /** Largest value of the HTTP cache that is read to see which blobs it names. */
   namingValueBytesMax: 4 * mib,

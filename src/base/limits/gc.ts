@@ -15,30 +15,30 @@ export const retainLimits = {
   firstCollectionMilliseconds: minute,
   collectionMilliseconds: 24 * hour,
   /** Parts that are looked up and deleted together. Uploads that come across one of them wait so long. */
-  collectedAtOnceCountMax: 1000,
+  gcBatchCountMax: 1000,
   /** Work in the background goes on for so long, or a little longer, and then rests. All of it has one part in so many of the time. */
   backgroundStretchMilliseconds: 4,
-  backgroundTimeParts: 16,
+  backgroundTimeDivisor: 16,
   backgroundRestMillisecondsMax: 200,
   /** Collection rests no longer than this once something was deleted whose space is wanted. */
   collectionRestMillisecondsMax: 20,
   /** Needs that ended, and the parts of one of them, that are remembered; beyond that all parts are looked at. */
-  endedNeedsCountMax: 100_000,
-  partsRememberedCountMax: 250_000,
+  releasedRootsCountMax: 100_000,
+  gcCandidatesCountMax: 250_000,
   /** Attempts at a deletion that somebody has ordered, while others store the same blobs, or servers do not answer. */
   deletionTriesCountMax: 3,
   /** Versions that one transaction removes when old ones are let go by rule; `kvOperationsCountMax` leaves room for other rows. */
-  prunedAtOnceCountMax: 100,
+  prunedPerTxnCountMax: 100,
   /** Times to which the promises of all blobs are written, 4 bytes each; a power of two. */
-  promiseCellsCount: 2 ** 22,
+  leaseCellsCount: 2 ** 22,
   /** How often a store of limited size is looked at, and the pause after a look that found too little that could go. */
-  evictionLookMilliseconds: second,
+  evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,
   /** Blobs that tell which uses are long ago: so many neighbors at so many places. */
   evictionSamplesCount: 64,
   evictionSampleBlobsCount: 16,
   /** How often it is looked whether notes may be stale. */
-  staleNotesPauseMilliseconds: 60 * second,
+  staleKeyRecordsPauseMilliseconds: 60 * second,
   /** How long it is remembered that a key was deleted, in case that a node has missed it. */
   deletedKeyMilliseconds: 7 * 24 * hour,
   /** References written since the last deletion by hand that are remembered; beyond that the next one reads all. */

@@ -12,7 +12,7 @@ export const healthLimits = {
   healthStaleMilliseconds: 5000,
   /** A report waits this long for another node, and asks this many at a time. */
   healthPeerMillisecondsMax: 4000,
-  healthPeersAtOnceCountMax: 32,
+  healthPeersConcurrencyMax: 32,
   /** A report probes the bucket if no write has succeeded for this long. The probe is as large as the write that failed, up to this. */
   bucketProbeMilliseconds: 10_000,
   bucketProbeBytesMax: mib,
@@ -24,7 +24,7 @@ export const healthLimits = {
   workerDeathReportedMilliseconds: 15 * minute,
   /** A disk is nearly full below this many free bytes, or below one part in this many of the stored and free bytes together. */
   scarceDiskBytes: 1024 * mib,
-  scarceDiskParts: 20,
+  scarceDiskDivisor: 20,
   /** With less, a chunk of a file may not fit. */
   exhaustedDiskBytes: 2 * mib,
   /** A server that takes longer to start opens its ports, and says there what it waits for. */

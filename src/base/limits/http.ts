@@ -20,5 +20,5 @@ export const httpLimits = {
   /** Files of one batch upload or download. */
   batchFilesCountMax: 1000,
   /** Files of one batch that have been received and are being made durable. */
-  batchFilesUnderWayCountMax: 128,
+  batchFilesInFlightCountMax: 128,
 } as const;

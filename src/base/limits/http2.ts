@@ -23,7 +23,7 @@ export const http2Limits = {
   copiedPayloadBytesMax: 8 * kib,
   /** Largest frame, if the peer takes one, and bytes that are handed to the socket in one go. */
   sentFrameBytesMax: 256 * kib,
-  sentAtOnceBytesMax: mib,
+  socketWriteBytesMax: mib,
   /** Bytes that a peer leaves unread, at which we stop reading what it sends. */
   unsentSessionBytesMax: 4 * mib,
   /** Time between two looks at whether a connection is used. */

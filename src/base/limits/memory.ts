@@ -25,7 +25,7 @@ export const memoryLimits = {
   uploadBatchBytesMax: mib,
   uploadBatchBytesBesideMax: 256 * kib,
   /** Memory of bodies that a thread keeps for the next ones. */
-  spareBufferBytesMax: 4 * mib,
+  bufferPoolBytesMax: 4 * mib,
   /** A piece of a body that is not taken or not sent for this long counts as stalled: the memory held for it is freed. */
   stalledPieceMilliseconds: 1000,
   /** Runs of bytes that are held as they came. Of further ones, those up to `copiedRunBytesMax` are copied into blocks. */

@@ -18,7 +18,7 @@ export const metadataLimits = {
   kvDeletedCountMax: 10_000,
   /**
    * Keys of one page of a range, and the bytes of keys and values after which a page
-   * ends. With the last value, which may exceed that, a page still fits `answerBytesMax`.
+   * ends. With the last value, which may exceed that, a page still fits `responseBytesMax`.
    */
   kvPageCountMax: 1000,
   kvPageBytesMax: mib,

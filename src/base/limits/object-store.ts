@@ -7,7 +7,7 @@ export const objectsLimits = {
   /** Most bytes of an object that are read at once. */
   objectReadBytesMax: 64 * mib,
   /** Longest answer that is not an object: a page of a list. */
-  objectAnswerBytesMax: 8 * mib,
+  objectResponseBytesMax: 8 * mib,
   /** Connections to an object store, and further ones for large objects, which would keep small ones waiting. */
   objectConnectionsCountMax: 64,
   objectPartConnectionsCountMax: 16,
@@ -24,9 +24,9 @@ export const objectsLimits = {
   objectPartBytes: 16 * mib,
   objectPartsCountMax: 10_000,
   /** Parts of one object that are sent at once. */
-  objectPartsAtOnceCountMax: 4,
+  objectPartsConcurrencyMax: 4,
   /** Objects that one request deletes. */
-  objectsDeletedAtOnceCountMax: 1000,
+  objectDeleteBatchCountMax: 1000,
   /** An object store refuses requests from clocks that are wrong by a quarter of an hour. The client's is set right from here on. */
   objectClockSkewMilliseconds: 60_000,
   /** Keys that end are replaced so long before. If that fails, it is tried again after a pause. */

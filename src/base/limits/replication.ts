@@ -6,67 +6,67 @@ export const replicationLimits = {
   /** How long the other copies of a stream wait for one that takes no more bytes. */
   copyStallMillisecondsMax: 3000,
   /** How long an answer waits for the last copies after a majority is durable. */
-  copyPatienceMilliseconds: { least: 200, most: 5000 },
+  replicaTimeoutMilliseconds: { least: 200, most: 5000 },
   /** How long a node waits to hear of a placement that others know already. */
   placementLagMilliseconds: 1000,
   /**
    * Blobs of a group that nodes compare at once, and copies that a node makes at once, of all groups together. Small blobs up to so many
    * bytes count as one.
    */
-  comparedAtOnceCountMax: 1000,
-  copiesAtOnceCountMax: 8,
+  comparisonWindowCountMax: 1000,
+  copiesConcurrencyMax: 8,
   copiedTogetherBytesMax: 1024 * 1024,
   /** With less free space than this beyond the announced size, a node has another one take in a stream that has no digest. */
   takeInFreeBytesMin: 64 * 1024 * 1024,
   /** Bytes in a message of a blob that a node with a full disk passes on: half of what any RPC accepts. */
   takenBlobPieceBytesMax: 128 * 1024,
   /** Notes that one node sends another at once: together they fit into a message, however long they are. */
-  notesMovedAtOnceCountMax: 128,
+  keyRecordsMoveBatchCountMax: 128,
   /** Groups that a node fills or leaves at once; the pause after one of them has failed; and that of all, when the disk is full. */
-  groupsMovedAtOnceCountMax: 8,
+  partitionMovesConcurrencyMax: 8,
   moveRetryMilliseconds: { first: 500, most: 5000 },
-  roomRetryMilliseconds: { first: 2000, most: 30_000 },
+  freeSpaceRetryMilliseconds: { first: 2000, most: 30_000 },
   /** How soon a throttled move notices another rate. */
-  paceCheckMilliseconds: 1000,
+  rateLimiterCheckMilliseconds: 1000,
   /** Pause between checks whether the store has damaged copies, and before a node tries again those that no replica could repair. */
   damageCheckMilliseconds: 1000,
   damageRetryMilliseconds: { first: 5000, most: 600_000 },
   /** Pauses between changes of the placement, and between looks whether one is due. */
   placementStepMilliseconds: 50,
-  placementLookMilliseconds: 1000,
+  placementCheckMilliseconds: 1000,
   /** Reports of nodes that go into one change of the placement, and groups that nodes begin to join by it. */
-  moveReportsAtOnceCountMax: 30,
-  joinsAtOnceCountMax: 24,
+  moveReportsPerChangeCountMax: 30,
+  joinsPerChangeCountMax: 24,
   /** Lost groups that one change of the placement gives up. */
-  lossesAtOnceCountMax: 3,
+  lossesPerChangeCountMax: 3,
   /** A node compares each of its groups with the others' about as often, and looks at one at least in so much time. */
-  groupCheckMilliseconds: 7 * 24 * 3600 * 1000,
-  groupCheckPauseMillisecondsMax: 3600 * 1000,
+  antiEntropyMilliseconds: 7 * 24 * 3600 * 1000,
+  antiEntropyPauseMillisecondsMax: 3600 * 1000,
   /**
    * Tombstones of each kind that each of the 256 shards keeps, and how many of explicit deletes while a node is stale in the shard's
    * partition. Multiples of 4.
    */
   tombstonesPerShardCount: { usually: 1024, whileStale: 16_384 },
-  tombstonesReadAtOnceCountMax: 64,
+  tombstoneReadsConcurrencyMax: 64,
   /** Pause between increments of a store's generation while the store changes, and how long a node that stops tries the last one. */
   generationMilliseconds: 1000,
   generationCloseMillisecondsMax: 1000,
   /** Pause between looks for blobs that a node has from before it joined, and that belong to others. */
-  strayLookMilliseconds: 60_000,
+  strayScanMilliseconds: 60_000,
   /**
    * Sweeps whose parts a node hides at once, and how long it does when it does not hear of their end. Who would rely on such a part
    * waits for so long, and then takes it for missing.
    */
-  sweepsAtOnceCountMax: 64,
-  condemnedMilliseconds: 60_000,
-  condemnedPatienceMilliseconds: 2000,
+  pendingDeletesCountMax: 64,
+  pendingDeleteMilliseconds: 60_000,
+  pendingDeleteWaitMilliseconds: 2000,
   /** Clients at once that hold parts with all nodes: each takes up a call to every other node, of which a connection has few. */
   holdsSharedCountMax: 64,
   /** How long a client that begins to hold parts waits until all nodes know. */
   holdSharedMillisecondsMax: 1000,
   /** How often the nodes of a cache tell each other which blobs were read, and how many at a time. */
-  usesToldMilliseconds: 10_000,
-  usesToldAtOnceCountMax: 16_384,
+  readReportMilliseconds: 10_000,
+  readReportCountMax: 16_384,
   /** A read counts as slow after so many times what is usual, within these bounds. */
   hedgeMilliseconds: { factor: 4, least: 20, most: 1000 },
   /** Second reads of what is slow: at most these at once, and then one for so many reads. */

@@ -11,19 +11,19 @@ export const rpcLimits = {
   /** Digests looked up in one turn of the event loop, so that other requests run in between. */
   lookupSliceCountMax: 1024,
   /** Bytes of a request on the lane that wait to be processed, at which its sender is paused. */
-  laneHeldBytesMax: 32 * kib,
+  fastPathHeldBytesMax: 32 * kib,
   /** Bytes that all RPCs together hold for messages that must be complete, and for answers assembled from blobs. */
   messageBudgetBytes: 256 * mib,
-  /** Messages of these sizes are assembled in reusable memory, of which at most `laneSparesBytesMax` is kept unused. */
-  laneSpareBytesMin: 64 * kib,
-  laneSpareBytesMax: 4 * mib + 512 * kib,
-  laneSparesBytesMax: 18 * mib,
+  /** Messages of these sizes are assembled in reusable memory, of which at most `fastPathPoolBytesMax` is kept unused. */
+  fastPathPooledBufferBytesMin: 64 * kib,
+  fastPathPooledBufferBytesMax: 4 * mib + 512 * kib,
+  fastPathPoolBytesMax: 18 * mib,
   /**
    * Answers up to this size are copied behind the head of their envelope,
-   * into buffers of which at most `laneSparesCountMax` are kept unused.
+   * into buffers of which at most `fastPathPoolCountMax` are kept unused.
    */
-  laneCopiedBytesMax: 16 * kib,
-  laneSparesCountMax: 256,
+  fastPathCopiedBytesMax: 16 * kib,
+  fastPathPoolCountMax: 256,
   /** Payload of one Download message. */
   downloadMessageBytesMax: 256 * kib,
   /** Longest deadline a caller may set: Node's timers allow no more. */

@@ -32,7 +32,7 @@ export const storeLimits = {
   /**
    * Pieces of a large blob of at least this size are written as they come; smaller ones are gathered up to `spoolBufferBytes`.
    */
-  spoolGatheredBytesMax: 32 * kib,
+  spoolBufferedBytesMax: 32 * kib,
   /** Bytes of a large blob that are written before a sync starts beside the writing. */
   syncAheadBytes: 16 * mib,
   /** Length of the CAIRN file of a data directory. */
@@ -57,7 +57,7 @@ export const storeLimits = {
    * Payloads up to this size are copied next to the heads of their records
    * before they are written; larger ones are written from where they are.
    */
-  gatheredPayloadBytesMax: 8 * kib,
+  coalescedPayloadBytesMax: 8 * kib,
   /** Bytes of waiting records at which an append is refused that has not waited for room. */
   appendQueueBytesRefused: 256 * mib,
   /** Largest meta and largest payload of a record. */
@@ -72,8 +72,8 @@ export const storeLimits = {
   /** A read up to this size may block the event loop instead of using a thread: a record with a small blob. */
   promptReadBytesMax: 68 * kib,
   /** Size of the reusable buffers for small reads of that kind, and how many are kept unused. */
-  spareRecordBytes: 17 * kib,
-  spareRecordsCountMax: 64,
+  pooledRecordBytes: 17 * kib,
+  pooledRecordsCountMax: 64,
   /** Time that such a read saves, besides the copying, which takes a thread as long; and the most time that it is charged for. */
   promptReadWorthMicroseconds: 20,
   /** Over how many reads that were handed to a thread it is measured whether that takes longer now. */
@@ -89,14 +89,14 @@ export const storeLimits = {
   /**
    * How long a write from another thread than the store's goes on before it asks to be told when another write stores its blob.
    */
-  sharedStoredQuestionMilliseconds: 50,
+  sharedStoredPollMilliseconds: 50,
   /** Segments that a thread other than the log's keeps open for reading. */
   sharedSegmentsCountMax: 256,
   /** For larger blobs the parents of their trees are kept in files. For others they are computed for every slice. */
   outboardlessBlobBytesMax: mib,
   /** Blobs that a thread reads at the same time to make such files, and to compute parents for single slices. */
-  outboardFilesUnderWayCountMax: 2,
-  outboardsInMemoryUnderWayCountMax: 8,
+  outboardFilesInFlightCountMax: 2,
+  outboardsInMemoryInFlightCountMax: 8,
   /** Such files that a thread keeps open for later slices. */
   idleOutboardsCountMax: 64,
   /** Bytes that a reader fetches from such a file at once. */
@@ -104,11 +104,11 @@ export const storeLimits = {
   /** Parents that may be held in memory where no file can be made: those of a blob of 4 GiB. */
   outboardInMemoryBytesMax: 16 * mib,
   /** Largest note, how many are read in one turn of the event loop, and listed at once. */
-  noteBytesMax: 16 * kib,
-  notesPerTurnCountMax: 256,
-  notesListedCountMax: 4096,
+  keyRecordBytesMax: 16 * kib,
+  keyRecordsPerTurnCountMax: 256,
+  keyRecordsListedCountMax: 4096,
   /** Short notes that each thread remembers, 80 bytes each. */
-  recentNotesCountMax: 65_536,
+  recentKeyRecordsCountMax: 65_536,
   /** Segments whose headers are read at the same time when a log is opened. */
   segmentOpensCountMax: 64,
 } as const;

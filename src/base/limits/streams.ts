@@ -8,7 +8,7 @@ export const streamsLimits = {
   streamKeyBytesMax: 1024,
   /** Bytes of the name that a publisher gives itself. */
   publisherNameBytesMax: 64,
-  /** Bytes of a record: an answer that has one, and says where it belongs, still fits `answerBytesMax`. */
+  /** Bytes of a record: an answer that has one, and says where it belongs, still fits `responseBytesMax`. */
   streamRecordBytesMax: 3 * mib - 128,
   /** Memory that a record takes beside its bytes, about. */
   streamRecordHeadBytes: 256,
@@ -33,11 +33,11 @@ export const streamsLimits = {
   /** Bytes that one reader is given at once, unless a record is longer. */
   followedBytesMax: 64 * kib,
   /** How long other nodes may take to say how many readers they have. */
-  readersAskedMillisecondsMax: 1000,
+  readersQueryMillisecondsMax: 1000,
   /** The time that a stream's bit rate is an average of. */
   bitRateMilliseconds: 10_000,
   /** Pause between searches for streams that are over and have no blob, or were removed and have pieces. */
   streamSweepMilliseconds: 30_000,
   /** Pause before a stream is tried again that had no room as a blob. */
-  streamRoomPauseMilliseconds: 600_000,
+  streamBackpressureMilliseconds: 600_000,
 } as const;

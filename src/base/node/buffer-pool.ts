@@ -17,7 +17,7 @@ export function takeBuffer(length: number): Buffer {
 
 /** Takes a buffer of `takeBuffer` back. Nobody may read or write it after this. */
 export function giveBuffer({ buffer }: Buffer): void {
-  if (spareBytes + buffer.byteLength > limits.spareBufferBytesMax) return;
+  if (spareBytes + buffer.byteLength > limits.bufferPoolBytesMax) return;
   spareBytes += buffer.byteLength;
   spares[31 - Math.clz32(buffer.byteLength)]!.push(Buffer.from(buffer));
 }

@@ -3,7 +3,7 @@
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { someOf } from '../../backup/left-out.js';
-import type { BackupPlace } from '../../backup/repository.js';
+import type { BackupRepository } from '../../backup/repository.js';
 import { formatTime } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -102,10 +102,10 @@ async function isServerCurrent({ client, fail }: CommandContext, place: string, 
 /** In a full place, first deletes what failed runs have left, and then the backups that the rule would remove anyway. */
 async function backUpWithRoom(context: CommandContext, place: string, rule: KeepRule | undefined): Promise<void> {
   const remedies = [
-    { note: 'what failed backups had left was removed', apply: (opened: BackupPlace) => opened.deleteLeftovers() },
+    { note: 'what failed backups had left was removed', apply: (opened: BackupRepository) => opened.deleteOrphans() },
     {
       note: 'old backups were removed before there was a new one',
-      apply: async (opened: BackupPlace) => (rule === undefined ? 0 : opened.makeRoom(rule)),
+      apply: async (opened: BackupRepository) => (rule === undefined ? 0 : opened.makeSpace(rule)),
     },
   ];
   let applied: string | undefined;
@@ -120,16 +120,16 @@ async function backUpWithRoom(context: CommandContext, place: string, rule: Keep
       return;
     } catch (error) {
       if (errorCode(error) !== 'no_space') throw error;
-      const hasRoom = await withPlace(place, true, async (opened) => {
+      const hasSpace = await withPlace(place, true, async (opened) => {
         for (let remedy = remedies.shift(); remedy !== undefined; remedy = remedies.shift()) {
           if ((await remedy.apply(opened)) === 0) continue;
           applied = remedy.note;
           return true;
         }
-        await opened.deleteLeftovers();
+        await opened.deleteOrphans();
         return false;
       });
-      if (hasRoom) continue;
+      if (hasSpace) continue;
       if (applied !== undefined) context.note(`the place is full: ${applied}`);
       throw error;
     }
@@ -154,12 +154,12 @@ async function checkPlace({ signal, startProgress, fail, output, json }: Command
 
 async function showContents(
   { output, json }: CommandContext,
-  place: BackupPlace,
+  place: BackupRepository,
   at: string | undefined,
 ): Promise<void> {
-  const { Moment } = await import('../../backup/snapshot.js');
+  const { BackupSnapshot } = await import('../../backup/snapshot.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
-  const { view } = await Moment.open(place.store, await place.find(at));
+  const { view } = await BackupSnapshot.open(place.store, await place.find(at));
   for (const kind of dataKinds.all) {
     for await (const name of kind.list(view)) {
       output.line(json ? JSON.stringify({ kind: kind.name, name }) : `${kind.name}\t${formatPath(name)}`);
@@ -168,14 +168,14 @@ async function showContents(
   }
 }
 
-/** `isWritten`: see `openPlace`. */
+/** `isWritten`: see `openRepository`. */
 export async function withPlace<T>(
   place: string,
   isWritten: boolean,
-  work: (opened: BackupPlace) => Promise<T>,
+  work: (opened: BackupRepository) => Promise<T>,
 ): Promise<T> {
-  const { openPlace } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
-  const opened = await openPlace(place, isWritten);
+  const { openRepository } = await loadServer(() => import('../../server/offline/backup/open-repository.js'));
+  const opened = await openRepository(place, isWritten);
   try {
     return await work(opened);
   } finally {
@@ -183,7 +183,7 @@ export async function withPlace<T>(
   }
 }
 
-async function backUp({ client, clock, signal, startProgress, fail, note }: CommandContext, place: BackupPlace) {
+async function backUp({ client, clock, signal, startProgress, fail, note }: CommandContext, place: BackupRepository) {
   const { takeBackup } = await import('../../backup/take-backup.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
   const { verifyBlobs } = await import('../../backup/verify-blobs.js');
@@ -215,8 +215,9 @@ async function sourceOf(client: CairnClient, signal: AbortSignal) {
   return {
     ...readerAt(client, signal),
     kv: await client.metadata({ withAccounts: true }),
-    notes: () => retention.notes({ signal }),
-    list: ({ partsOnly }: { readonly partsOnly: boolean }) => client.list({ partsOnly, signal }),
+    keyRecords: () => retention.notes({ signal }),
+    list: ({ collectableOnly }: { readonly collectableOnly: boolean }) =>
+      client.list({ partsOnly: collectableOnly, signal }),
     damaged: (vanished: readonly Digest[]) => damagedAt(client, signal, vanished),
     holdAll: (onLost: () => void) => retention.holdParts({ all: true, signal, onLost }),
   };

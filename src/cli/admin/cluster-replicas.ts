@@ -17,16 +17,16 @@ import type { KvStore } from '../../meta/kv.js';
 import { dataNodes } from '../../store/replicated/placement/data-nodes.js';
 import { drainProgress } from '../../store/replicated/placement/drain-progress.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { acceptLoss, type LostCopiesDeps, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
+import { acceptLoss, type LostPartitionsDeps, lostGroups } from '../../store/replicated/placement/lost-partitions.js';
 import { loseStore } from '../../store/replicated/placement/lost-store.js';
-import { possibleCopies } from '../../store/replicated/placement/placement-target.js';
+import { possibleReplicas } from '../../store/replicated/placement/placement-target.js';
 import type { CommandContext } from '../command/command-context.js';
 import { blobsOf } from '../command/digest-argument.js';
 import { count, formatBytes } from '../terminal/format.js';
 
 interface Copies {
   readonly kv: KvStore;
-  readonly deps: LostCopiesDeps;
+  readonly deps: LostPartitionsDeps;
   readonly nodes: Nodes;
   readonly rows: FollowedRows;
 }
@@ -105,7 +105,7 @@ function warnOfFewerReplicas({ clock, note }: CommandContext, { deps, nodes, row
   const wanted = settingsIn(rows)?.replicas;
   if (wanted === undefined || deps.map.placementRevision === 0) return;
   const others = dataNodes(nodes.list(), clock.now()).filter(({ nodeId }) => nodeId !== removed);
-  const replicas = possibleCopies({ nodes: others, copies: wanted });
+  const replicas = possibleReplicas({ nodes: others, copies: wanted });
   if (replicas >= wanted) return;
   note(`each blob has at most ${replicas} of its ${wanted} replicas until another node joins`, { replicas, wanted });
 }
@@ -179,7 +179,7 @@ export async function acceptLosses(context: CommandContext, yes: boolean): Promi
 }
 
 /** What a group has, judging by the nodes that are there. */
-async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostCopiesDeps, 'map'>) {
+async function meanGroup({ client, signal }: CommandContext, { map }: Pick<LostPartitionsDeps, 'map'>) {
   const nodes = (await (await client.cluster()).nodes({}, signal)).filter(({ isOnline }) => isOnline);
   const names = new Set(nodes.map(({ nodeId }) => nodeId));
   const kept = map.placement.groups.flatMap(({ replicas }) => replicas).filter((nodeId) => names.has(nodeId)).length;

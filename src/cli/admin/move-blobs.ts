@@ -30,9 +30,9 @@ export async function moveBlobs(
       if (error !== undefined) throw error;
     },
   };
-  const kept = await copyBlobs({ ...copy, part: undefined }, keptBlobs(from, signal));
-  const deps = await copyBlobs({ ...copy, part: true }, from.list({ partsOnly: true, signal }));
-  return { blobs: kept.blobs + deps.blobs, bytes: kept.bytes + deps.bytes };
+  const kept = await copyBlobs({ ...copy, collectable: undefined }, keptBlobs(from, signal));
+  const collectable = await copyBlobs({ ...copy, collectable: true }, from.list({ partsOnly: true, signal }));
+  return { blobs: kept.blobs + collectable.blobs, bytes: kept.bytes + collectable.bytes };
 }
 
 export async function* keptBlobs(client: CairnClient, signal: AbortSignal): AsyncGenerator<Digest> {

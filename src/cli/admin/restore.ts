@@ -3,12 +3,12 @@
 
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
-import type { BackupPlace } from '../../backup/repository.js';
+import type { BackupRepository } from '../../backup/repository.js';
 import type { RestoreTarget } from '../../backup/restore-all.js';
-import type { Moment } from '../../backup/snapshot.js';
+import type { BackupSnapshot } from '../../backup/snapshot.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { Note } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
 import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
@@ -43,9 +43,9 @@ export function addRestoreCommand(program: Command): void {
         if (data !== undefined && names.length > 0) {
           throw new CairnError('invalid_argument', 'single names go to a running server: leave out --data');
         }
-        const { Moment } = await import('../../backup/snapshot.js');
+        const { BackupSnapshot } = await import('../../backup/snapshot.js');
         await withPlace(place, false, async (opened) => {
-          const moment = await Moment.open(opened.store, await opened.find(at));
+          const moment = await BackupSnapshot.open(opened.store, await opened.find(at));
           if (names.length > 0) await restoreNames(context, opened, moment, names);
           else if (data !== undefined)
             await intoDirectory(data, (to) => restoreEverything(context, opened, moment, to));
@@ -60,8 +60,8 @@ export function addRestoreCommand(program: Command): void {
 
 async function restoreEverything(
   { signal, startProgress, fail }: CommandContext,
-  { store }: BackupPlace,
-  moment: Moment,
+  { store }: BackupRepository,
+  moment: BackupSnapshot,
   to: RestoreTarget,
 ): Promise<void> {
   const { restoreAll } = await import('../../backup/restore-all.js');
@@ -71,7 +71,7 @@ async function restoreEverything(
   for (const loss of losses) fail(loss);
 }
 
-async function reportLeftOut({ client, signal, fail }: CommandContext, moment: Moment): Promise<void> {
+async function reportLeftOut({ client, signal, fail }: CommandContext, moment: BackupSnapshot): Promise<void> {
   const { findLeftOut } = await import('../../backup/left-out.js');
   const { dataKinds } = await import('../../server/data-kinds.js');
   for (const error of await findLeftOut(dataKinds, moment.view, await viewOf(client, signal))) fail(error);
@@ -100,8 +100,8 @@ async function intoServer<T>(
   const { RemoteStore } = await import('../../client/remote-store.js');
   const retention = await client.retention();
   let takesNotes = true;
-  const write = async (notes: readonly Note[]) => {
-    const named = notes.map(({ key, bytes }) => ({ key, value: bytes }));
+  const write = async (keyRecords: readonly KeyRecord[]) => {
+    const named = keyRecords.map(({ key, bytes }) => ({ key, value: bytes }));
     try {
       if (takesNotes) await retention.writeNotes(named, { signal });
     } catch (cause) {
@@ -114,7 +114,7 @@ async function intoServer<T>(
   const release = await retention.holdParts({ signal });
   try {
     const store = new RemoteStore({ client, durability: 'disk' });
-    return await work({ store, kv: await client.metadata(), notes: { write }, isRunning: true });
+    return await work({ store, kv: await client.metadata(), keyRecords: { write }, isRunning: true });
   } finally {
     release();
   }
@@ -122,8 +122,8 @@ async function intoServer<T>(
 
 async function restoreNames(
   context: CommandContext,
-  { store }: BackupPlace,
-  moment: Moment,
+  { store }: BackupRepository,
+  moment: BackupSnapshot,
   names: readonly string[],
 ): Promise<void> {
   const { clock, signal, output, json, fail, startProgress } = context;
@@ -150,7 +150,7 @@ async function restoreNames(
       await intoServer(context, async (to) => {
         const onLost = ({ hash }: Digest) =>
           fail(new CairnError('corrupt', `${formatHash(hash)} is damaged in the backup, or missing`));
-        const copy = { from: readerOf(store), to: to.store, part: true, signal, progress, onLost } as const;
+        const copy = { from: readerOf(store), to: to.store, collectable: true, signal, progress, onLost } as const;
         await copyBlobs(copy, tree.blobs()).finally(() => progress.stop());
         const trees = await context.client.namedTrees();
         const { version } = await trees.set(tree.name, tree.tree, { host: hostname(), signal });
@@ -175,8 +175,8 @@ async function restoreNames(
 /** Restores a blob by its digest, or KIND:NAME. */
 async function restoreOther(
   context: CommandContext,
-  from: BackupPlace['store'],
-  moment: Moment,
+  from: BackupRepository['store'],
+  moment: BackupSnapshot,
   text: string,
 ): Promise<void> {
   const { client, signal, output, json, startProgress } = context;

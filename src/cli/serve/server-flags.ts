@@ -9,8 +9,8 @@ import { defaultWorkers, type RaftConfig, type ServerConfig, serverConfig } from
 import {
   parseBytes,
   parseChunking,
-  parseFounders,
   parseGateways,
+  parseInitialMembers,
   parseListenAddress,
   parseNodeName,
   parseOrigin,
@@ -154,7 +154,7 @@ export function addServerFlags(command: Command): void {
   option(
     '--peers <list>',
     'NAME=HOST:PORT,… of the initial Raft members, this node included; later, where to look for members that have moved',
-    parseFounders,
+    parseInitialMembers,
   );
   repeated('--join <address>', 'join the raft group of the node at this address; repeatable', addressText);
   command.option('--join-secret-file <file>', 'to join a group that has accounts: a copy of raft/SECRET of a member');

@@ -11,7 +11,7 @@ import { HttpCaller } from '../../client/files/http-caller.js';
 import { textOf } from '../../client/files/read-body.js';
 import type { Caller } from '../../client/services/account-client.js';
 import { addressOf } from '../../client/transport/address.js';
-import { foreignAnswer } from '../../client/transport/connection-failure.js';
+import { foreignResponse } from '../../client/transport/connection-failure.js';
 import type { Connection } from '../command/connection.js';
 
 export interface ServerState {
@@ -134,7 +134,7 @@ function notCairn(httpStatus: number, url: string): CairnError {
   const address = addressOf(url);
   const message =
     httpStatus >= 500
-      ? foreignAnswer(httpStatus, address)
+      ? foreignResponse(httpStatus, address)
       : `${address.host} answers, but not as Cairn does over HTTP: is this its address, and the port that serves HTTP?`;
   return new CairnError('unavailable', message);
 }

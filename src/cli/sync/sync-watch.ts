@@ -143,9 +143,9 @@ class WatchedDirectories {
    */
   async nextChange(lookMilliseconds: number, isSoon: boolean): Promise<void> {
     const { clock, signal } = this.deps;
-    const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchLookMilliseconds;
+    const between = this.#mustPoll || isSoon ? limits.watchPollMilliseconds : limits.watchRescanMilliseconds;
     const hasChanged = await this.#changeWithin(
-      isSoon ? between : Math.max(between, limits.watchLookRestFactor * lookMilliseconds),
+      isSoon ? between : Math.max(between, limits.watchRescanRestFactor * lookMilliseconds),
     );
     if (!hasChanged) return;
     const burstEnds = clock.monotonic() + limits.watchBurstMillisecondsMax;

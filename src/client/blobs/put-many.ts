@@ -92,7 +92,7 @@ type Equals<Item> = readonly Item[];
 
 /** One run of `putMany`. */
 class Put<Item extends PutItem, Pack extends PutPack> {
-  readonly #groups = new Slots(limits.putGroupsUnderWayCountMax);
+  readonly #groups = new Slots(limits.putGroupsInFlightCountMax);
   /** Their number is asked for when something has to be sent: most runs of a sync send nothing. */
   #transfers: Promise<Slots> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };

@@ -12,12 +12,12 @@ import { answeredError } from '../files/response-error.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
 import { Attempts, isForOthers } from '../transport/attempts.js';
-import { authorizationOf, type Credentials, type Patience } from '../transport/connect-options.js';
+import { authorizationOf, type Credentials, type Timeouts } from '../transport/connect-options.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 
 export interface BrowserOptions
   extends Pick<Credentials, 'token' | 'user' | 'password'>,
-    Omit<Patience, 'connectTimeoutMilliseconds'> {
+    Omit<Timeouts, 'connectTimeoutMilliseconds'> {
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }

@@ -13,7 +13,7 @@ import { refuseForeignContent } from '../files/checked-download.js';
 import { cutOut, holdsPart, rangeHeader } from '../files/requested-range.js';
 import type { StreamCalls } from '../grpc/connect-transport.js';
 import type { BlobConnection, Call } from '../transport/blob-connection.js';
-import { foreignAnswer } from '../transport/connection-failure.js';
+import { foreignResponse } from '../transport/connection-failure.js';
 import { isRepeatable } from '../transport/methods.js';
 import type { FetchAnswer, FetchCaller } from './fetch-caller.js';
 import { openStream } from './fetch-stream.js';
@@ -33,7 +33,7 @@ export function fetchConnection(caller: FetchCaller): BlobConnection & StreamCal
     });
     const message = concatBytes(await allOf(body));
     if (headers.get('content-type') === messageType) return message;
-    throw new CairnError('unavailable', foreignAnswer(status, address));
+    throw new CairnError('unavailable', foreignResponse(status, address));
   };
 
   return {

@@ -5,7 +5,7 @@ import { envelopeHeadBytes } from '../../base/envelope.js';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { StreamedCall } from '../grpc/grpc-connection.js';
-import { foreignAnswer } from '../transport/connection-failure.js';
+import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
 import { isRepeatable } from '../transport/methods.js';
 import type { FetchCaller } from './fetch-caller.js';
@@ -34,7 +34,7 @@ export async function openStream(
   });
   if (headers.get('content-type') !== streamType) {
     giveUp();
-    throw new CairnError('unavailable', foreignAnswer(status, address));
+    throw new CairnError('unavailable', foreignResponse(status, address));
   }
   const messages = messagesOf(body);
   return { next: async () => (await messages.next()).value ?? undefined };

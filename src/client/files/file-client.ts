@@ -11,7 +11,7 @@ import { type Random, systemRandom } from '../../base/random.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import { hashEngine } from '../../lib/blake3/hasher.js';
 import { arrayArgument, type HashInput, hashArgument, stringArgument, wrongType } from '../arguments.js';
-import type { Credentials, Patience } from '../transport/connect-options.js';
+import type { Credentials, Timeouts } from '../transport/connect-options.js';
 import { BasicFileClient, type DownloadFileOptions, type UploadFileOptions } from './basic-file-client.js';
 import { type BatchCall, type BatchDownloaded, type BatchUploaded, downloadParts, uploadForm } from './batch.js';
 import {
@@ -35,7 +35,7 @@ import { type ReadFrom, ResumableSession } from './resumable-session.js';
 import { resumableUpload } from './resumable-upload.js';
 import { type OpenedDownload, resumedDownload } from './resumed-download.js';
 
-export interface FileClientOptions extends Credentials, Patience {
+export interface FileClientOptions extends Credentials, Timeouts {
   /** `HOST:PORT` or URLs; if one does not answer, the next is asked. */
   readonly addresses: readonly string[];
   /** The most connections to each address; as many again may fetch manifests for downloads. */
@@ -175,9 +175,7 @@ export class FileClient extends BasicFileClient<ResumableSession> {
     const start = { method: 'POST', path: '/api/v1/recovery/start', isIdempotent: true, signal, ...request } as const;
     let task = await this.#caller.data<RecoveredChunks & { readonly task_id: string; readonly status: string }>(start);
     while (task.status !== 'completed') {
-      await this.#caller.pending.run(signal, (linked) =>
-        sleep(this.#clock, limits.recoveryQuestionMilliseconds, linked),
-      );
+      await this.#caller.pending.run(signal, (linked) => sleep(this.#clock, limits.recoveryPollMilliseconds, linked));
       refuseWhenCanceled(signal);
       task = await this.#caller.data(json(`/api/v1/recovery/${encodeURIComponent(task.task_id)}`, signal));
     }

@@ -13,7 +13,7 @@ import type { Random } from '../../base/random.js';
 import { closedError, type PendingCalls } from '../pending-calls.js';
 import { type Address, addressOf } from '../transport/address.js';
 import { Attempts, isForOthers } from '../transport/attempts.js';
-import { authorizationOf, type Credentials, type Patience, tlsOptions } from '../transport/connect-options.js';
+import { authorizationOf, type Credentials, type Timeouts, tlsOptions } from '../transport/connect-options.js';
 import { connectionFailure } from '../transport/connection-failure.js';
 import { isBrokenConnection } from '../transport/error-codes.js';
 import type { FileCalls, HttpCall } from './http-call.js';
@@ -21,7 +21,7 @@ import { bodyOf, readingIntoOwnMemory } from './long-body.js';
 import { dataOf, textOf } from './read-body.js';
 import { answeredError } from './response-error.js';
 
-export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Patience, number>> {
+export interface HttpCallerOptions extends Credentials, Readonly<Record<keyof Timeouts, number>> {
   /** `HOST:PORT` or URLs, in order of preference. */
   readonly addresses: readonly string[];
   /** The most connections to each address. */

@@ -3,7 +3,7 @@
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Address } from '../transport/address.js';
-import { foreignAnswer } from '../transport/connection-failure.js';
+import { foreignResponse } from '../transport/connection-failure.js';
 
 /** All of a short body, as text. */
 export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {
@@ -11,8 +11,8 @@ export async function textOf(body: AsyncIterable<Uint8Array>): Promise<string> {
   let text = '';
   for await (const piece of body) {
     text += decoder.decode(piece, { stream: true });
-    if (text.length > limits.fileAnswerBytesMax) {
-      throw new CairnError('internal', `an answer has more than ${limits.fileAnswerBytesMax} bytes`);
+    if (text.length > limits.fileResponseBytesMax) {
+      throw new CairnError('internal', `an answer has more than ${limits.fileResponseBytesMax} bytes`);
     }
   }
   return text + decoder.decode();
@@ -30,7 +30,7 @@ export async function dataOf<T>({ status, address, body }: JsonAnswer): Promise<
   try {
     return (JSON.parse(text) as { data: T }).data;
   } catch (cause) {
-    throw new CairnError('unavailable', foreignAnswer(status, address), { cause });
+    throw new CairnError('unavailable', foreignResponse(status, address), { cause });
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { CairnError, type ErrorCode, type ErrorSubject } from '../../base/errors.js';
 import type { Address } from '../transport/address.js';
-import { foreignAnswer } from '../transport/connection-failure.js';
+import { foreignResponse } from '../transport/connection-failure.js';
 import { codeOfName } from '../transport/error-codes.js';
 
 export interface ErrorBody {
@@ -64,7 +64,7 @@ export function answeredError(status: number, text: string, address: Address, na
   const body = parse(text);
   if (typeof body?.code === 'string') return new CairnError(codeOfName(named ?? body.code), body.message);
   const code = codesByNumber[`${status} ${body?.code}`] ?? codes[status] ?? 'internal';
-  return new CairnError(code, body?.message ?? foreignAnswer(status, address), { subject: subjectOf(body?.details) });
+  return new CairnError(code, body?.message ?? foreignResponse(status, address), { subject: subjectOf(body?.details) });
 }
 
 /** Outside the file API, codes are words. */

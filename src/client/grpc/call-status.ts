@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http2';
 import { CairnError, errorCodeHeader } from '../../base/errors.js';
 import type { Address } from '../transport/address.js';
-import { connectionFailure, foreignAnswer } from '../transport/connection-failure.js';
+import { connectionFailure, foreignResponse } from '../transport/connection-failure.js';
 import { codeOfCall, codeOfHttpStatus } from '../transport/error-codes.js';
 
 export interface CallEnd {
@@ -24,7 +24,7 @@ export function checkStatus({ headers, failure, address }: CallEnd): void {
   }
   const httpStatus = headers[':status'] as number | undefined;
   if (httpStatus !== undefined && isForeign(headers)) {
-    throw new CairnError(codeOfHttpStatus(httpStatus), foreignAnswer(httpStatus, address));
+    throw new CairnError(codeOfHttpStatus(httpStatus), foreignResponse(httpStatus, address));
   }
   throw connectionFailure(failure, address);
 }

@@ -5,13 +5,13 @@ import type { WriteOptions } from '../../base/blob-store.js';
 import type { DeletionCause } from '../../base/deletion-cause.js';
 import { type BlobHash, type Digest, toDigest, toHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { Note } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
 import { inRunsOf } from '../transport/wire.js';
 import { holdUntil } from './hold-until.js';
 
-/** Also what `SweptNode` and `NodeNotes` in `replication/` say. */
+/** Also what `DeleteParticipant` and `NodeKeyRecords` in `replication/` say. */
 export class AgentClient {
   readonly #service: Client<typeof AgentService>;
 
@@ -35,11 +35,11 @@ export class AgentClient {
   /** Stores a stream on the node alone. Fails with what the source throws. */
   async takeBlob(
     source: AsyncIterable<Uint8Array>,
-    { expect, part, signal }: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+    { expect, collectable, signal }: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
   ): Promise<{ readonly digest: Digest; readonly existed: boolean }> {
     let sourceFailure: { readonly error: unknown } | undefined;
     async function* requests() {
-      yield { asPart: part === true, ...(expect && { expectedHash: expect.hash }) };
+      yield { asPart: collectable === true, ...(expect && { expectedHash: expect.hash }) };
       try {
         for await (const piece of source) {
           for (let at = 0; at < piece.length; at += limits.takenBlobPieceBytesMax) {
@@ -91,11 +91,11 @@ export class AgentClient {
     return found;
   }
 
-  async mergeNotes(notes: readonly Note[]): Promise<void> {
+  async mergeNotes(notes: readonly KeyRecord[]): Promise<void> {
     await this.#service.mergeNotes({ notes: notes.map(({ key, bytes }) => ({ key, content: bytes })) });
   }
 
-  async listNotes(after: BlobHash | undefined): Promise<Note[]> {
+  async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
     const { notes } = await unlessOld(this.#service.listOwnNotes(after === undefined ? {} : { after }), { notes: [] });
     return notes.map(({ key, content }) => ({ key: toHash(key), bytes: content }));
   }

@@ -182,7 +182,7 @@ export class RetentionClient {
 
   /** Adds notes that `notes` has yielded, here or on another server. An alias that exists stays, and so does a later value of a key. */
   async writeNotes(notes: readonly NotedName[], { signal }: CallOptions = {}): Promise<void> {
-    for (const run of inRunsOf(notes, limits.notesInAnswerCountMax)) {
+    for (const run of inRunsOf(notes, limits.keyRecordsInResponseCountMax)) {
       await called(this.#service.writeNotes({ notes: [...run] }, signal && { signal }));
     }
   }

@@ -15,7 +15,7 @@ export interface Credentials {
   readonly key?: string | Uint8Array | undefined;
 }
 
-export interface Patience {
+export interface Timeouts {
   /** How long a connection may take; five seconds by default. */
   readonly connectTimeoutMilliseconds?: number | undefined;
   /** How long a server may be silent; half a minute by default. */
@@ -26,7 +26,7 @@ export interface Patience {
   readonly retryIntervalMilliseconds?: number | undefined;
 }
 
-export interface ConnectOptions extends Credentials, Patience {
+export interface ConnectOptions extends Credentials, Timeouts {
   /** How long a server may be silent while blobs travel, or while it has much to look at; five minutes by default. */
   readonly streamTimeoutMilliseconds?: number | undefined;
   /** Send gzip, and ask for it, in calls that carry names and text; never for blobs. Off by default. */

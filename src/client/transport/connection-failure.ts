@@ -78,7 +78,7 @@ export function isLasting(failure: CairnError): boolean {
 }
 
 /** Describes an answer that does not come from Cairn, but from another program at the address or a proxy before the server. */
-export function foreignAnswer(status: number, { host }: Address): string {
+export function foreignResponse(status: number, { host }: Address): string {
   if (status === 413) return `a proxy at ${host} takes no body so large (HTTP 413): raise its limit`;
   if (status >= 500) return `${host} answers HTTP ${status}, as a proxy does that cannot reach its server`;
   return `${host} answers, but not as Cairn does (HTTP ${status}): is this its address?`;

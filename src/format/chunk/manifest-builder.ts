@@ -138,7 +138,7 @@ export class ManifestBuilder {
     assert(encoded.length <= limits.manifestNodeBytesMax, 'a node has at most so many rows');
     const digest = digestBlob(encoded);
     this.#nodes.push(digest.hash);
-    await this.#store.write(encoded, { expect: digest, part: true });
+    await this.#store.write(encoded, { expect: digest, collectable: true });
     return { node: digest.hash, bytes, chunkCount };
   }
 }

@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { ConnectionError, errorCodes } from './protocol.js';
 
-export class Patience {
+export class FloodBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
   #left: number = limits.idleFramesCountMax;
   #countedAt: number;

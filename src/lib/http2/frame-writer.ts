@@ -2,7 +2,7 @@
 // into memory that is used again; long ones are sent from where they lie.
 
 import type { Socket } from 'node:net';
-import { SpareBuffers } from '../../base/async/buffer-pool.js';
+import { BufferPool } from '../../base/async/buffer-pool.js';
 import { nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import {
@@ -15,7 +15,7 @@ import {
   writeUint32,
 } from './protocol.js';
 
-const spares = new SpareBuffers(limits.frameBufferBytes, limits.frameBuffersSpareCountMax);
+const spares = new BufferPool(limits.frameBufferBytes, limits.frameBuffersSpareCountMax);
 
 /** With this a header block says that its encoder's table has no room (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);

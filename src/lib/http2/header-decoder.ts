@@ -78,7 +78,7 @@ export class HeaderDecoder {
   }
 
   #keep(header: Header): void {
-    this.#makeRoom(header.bytes);
+    this.#makeSpace(header.bytes);
     if (header.bytes > this.#capacity) return;
     this.#newest = (this.#newest + 1) & (ringLength - 1);
     this.#ring[this.#newest] = header;
@@ -89,10 +89,10 @@ export class HeaderDecoder {
   #resize(capacity: number): void {
     if (capacity > initialTableBytes) throw unreadable(`a table of ${capacity} bytes was not agreed on`);
     this.#capacity = capacity;
-    this.#makeRoom(0);
+    this.#makeSpace(0);
   }
 
-  #makeRoom(bytes: number): void {
+  #makeSpace(bytes: number): void {
     while (this.#count > 0 && this.#tableBytes + bytes > this.#capacity) {
       const oldest = (this.#newest - this.#count + 1) & (ringLength - 1);
       this.#tableBytes -= this.#ring[oldest]!.bytes;

@@ -3,7 +3,7 @@
 
 import { nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import type { Patience } from './flood-budget.js';
+import type { FloodBudget } from './flood-budget.js';
 import type { FrameWriter } from './frame-writer.js';
 import type { HeaderBlock } from './header-block.js';
 import {
@@ -48,7 +48,7 @@ export class OutgoingBody {
 
 export class Sender {
   readonly #writer: FrameWriter;
-  readonly #patience: Pick<Patience, 'regain'>;
+  readonly #patience: Pick<FloodBudget, 'regain'>;
   /** Those that can send as far as their own windows go. */
   readonly #ready = new Set<OutgoingBody>();
   #isScheduled = false;
@@ -57,7 +57,7 @@ export class Sender {
   #frameBytesMax = initialFrameBytesMax;
   initialWindow = initialWindowBytes;
 
-  constructor(writer: FrameWriter, patience: Pick<Patience, 'regain'>) {
+  constructor(writer: FrameWriter, patience: Pick<FloodBudget, 'regain'>) {
     this.#writer = writer;
     this.#patience = patience;
   }
@@ -107,7 +107,7 @@ export class Sender {
 
   /** Returns whether that was all that the windows let through. */
   #writeBodies(): boolean {
-    let room = limits.sentAtOnceBytesMax;
+    let room = limits.socketWriteBytesMax;
     // A body that is added again while it is its turn comes once more, behind the others.
     for (const body of this.#ready) {
       if (room <= 0) return false;

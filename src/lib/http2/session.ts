@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { Patience } from './flood-budget.js';
+import { FloodBudget } from './flood-budget.js';
 import { FrameReader } from './frame-reader.js';
 import { FrameWriter } from './frame-writer.js';
 import { HeaderBlock } from './header-block.js';
@@ -59,7 +59,7 @@ export class Session {
   readonly #window = new ReceiveWindow(limits.sessionWindowBytes);
   readonly #headerFrames = new HeaderFrames();
   readonly #headerDecoder = new HeaderDecoder();
-  readonly #patience: Patience;
+  readonly #patience: FloodBudget;
   readonly #cancelSettingsTimeout: () => void;
   #cancelWatch = () => {};
   #hasSettings = false;
@@ -87,7 +87,7 @@ export class Session {
     this.#deps = deps;
     this.#socket = socket;
     this.#writer = new FrameWriter(socket);
-    this.#patience = new Patience(deps.clock);
+    this.#patience = new FloodBudget(deps.clock);
     this.#sender = new Sender(this.#writer, this.#patience);
     this.#owner = {
       ...{ socket, writer: this.#writer, sender: this.#sender, budget: deps.budget },

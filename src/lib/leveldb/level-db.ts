@@ -22,7 +22,7 @@ type Snapshot = ReturnType<LevelRows['snapshot']>;
 export interface LevelDbOptions {
   readonly clock?: Clock;
   /** Called before the database is opened again after a failure; frees disk space that is reserved for that. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called with the error of each failed write, and with undefined when the database accepts writes again. */
   readonly onTrouble?: ((error: CairnError | undefined) => void) | undefined;
   /** Creates the database; tests pass one that fails. */
@@ -99,8 +99,8 @@ export class LevelDb implements LevelReader {
     await refuseDamagedChanges(directory, name);
     const open = () => openRows(directory, name, options);
     const db = await open().catch(async (error: CairnError) => {
-      if (options.makeRoom === undefined || error.code === 'corrupt' || error.code === 'unavailable') throw error;
-      await options.makeRoom();
+      if (options.makeSpace === undefined || error.code === 'corrupt' || error.code === 'unavailable') throw error;
+      await options.makeSpace();
       return open();
     });
     return new LevelDb(directory, name, options, db);
@@ -272,7 +272,7 @@ export class LevelDb implements LevelReader {
     if (trouble === undefined) return;
     if (trouble.error.code === 'corrupt' || this.#clock.monotonic() < trouble.pausedUntil) throw trouble.error;
     try {
-      await this.#options.makeRoom?.();
+      await this.#options.makeSpace?.();
       await requireRoomToOpen(this.#directory);
       await this.#quiet();
       await this.#reopen(trouble.rows);

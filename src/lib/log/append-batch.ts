@@ -6,7 +6,7 @@ import { encodeRecordHead, type NewRecord, type RecordPlace, recordBytes, record
 import type { Segment } from './segment.js';
 
 /** Is told in log order what became of records. `index` is the one that was passed to `enqueue` with the record. */
-export interface AppendWitness {
+export interface AppendObserver {
   /** If it throws a `CairnError`, `failed` is called with that; the record stays in the log all the same. */
   durable(index: number, place: RecordPlace): void;
   failed(index: number, error: unknown): void;
@@ -19,7 +19,7 @@ export class PendingAppend {
 
   constructor(
     readonly record: NewRecord,
-    readonly witness: AppendWitness,
+    readonly witness: AppendObserver,
     readonly index: number,
   ) {
     this.length = recordBytes(record.meta.length, record.payload.length);
@@ -39,7 +39,7 @@ export class BatchEncoder {
    * segment on. They must be written before the next call, which uses the buffer again.
    */
   encode(batch: readonly PendingAppend[], segment: Segment, saltChecksum: number): Uint8Array[] {
-    this.#makeRoom(batch);
+    this.#makeSpace(batch);
     const gathered = this.#gathered;
     const pieces: Uint8Array[] = [];
     let offset = segment.end;
@@ -65,7 +65,7 @@ export class BatchEncoder {
     return pieces;
   }
 
-  #makeRoom(batch: readonly PendingAppend[]): void {
+  #makeSpace(batch: readonly PendingAppend[]): void {
     let bytes = 0;
     for (const { length, record } of batch)
       bytes += isGathered(record.payload) ? length : length - record.payload.length;
@@ -76,5 +76,5 @@ export class BatchEncoder {
 }
 
 function isGathered(payload: Uint8Array): boolean {
-  return payload.length <= limits.gatheredPayloadBytesMax;
+  return payload.length <= limits.coalescedPayloadBytesMax;
 }

@@ -12,7 +12,7 @@ import type { Clock } from '../../base/clock.js';
 import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import { type AppendWitness, BatchEncoder, PendingAppend } from './append-batch.js';
+import { type AppendObserver, BatchEncoder, PendingAppend } from './append-batch.js';
 import type { FileSystem } from './file-system.js';
 import { checkNewRecord, type LogPosition, type NewRecord, type RecordPlace } from './record.js';
 import { Segment, segmentFileName } from './segment.js';
@@ -80,7 +80,7 @@ export class Appender {
   }
 
   /** Throws when it does not take the record; otherwise tells the witness later, once. */
-  enqueue(record: NewRecord, witness: AppendWitness, index: number): void {
+  enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
     this.refuseWhenStopped();
     checkNewRecord(record);
     if (this.#queuedBytes >= limits.appendQueueBytesRefused) {
@@ -93,7 +93,7 @@ export class Appender {
   }
 
   waitForRoom(): Promise<void> {
-    if (this.#hasRoom() && this.#waiting.length === 0) return Promise.resolve();
+    if (this.#hasSpace() && this.#waiting.length === 0) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push(resolve));
   }
 
@@ -173,7 +173,7 @@ export class Appender {
     throw new CairnError('storage', 'the log takes no more writes since a sync failed', { cause: this.#syncFailure });
   }
 
-  #hasRoom(): boolean {
+  #hasSpace(): boolean {
     return this.#queuedBytes < limits.appendQueueBytesMax || this.#syncFailure !== undefined;
   }
 
@@ -194,7 +194,7 @@ export class Appender {
 
   /** Lets in a few waiting callers in each turn of the event loop: their records count before the next are let in. */
   #letIn(): void {
-    if (this.#lettingIn || !this.#hasRoom()) return;
+    if (this.#lettingIn || !this.#hasSpace()) return;
     for (const resolve of this.#waiting.splice(0, limits.appendersLetInCountMax)) resolve();
     if (this.#waiting.length === 0) return;
     this.#lettingIn = true;

@@ -125,7 +125,7 @@ export class DiskReserve {
 
   async #space(): Promise<{ usualBytes: number; freeBytes: number }> {
     const { totalBytes, freeBytes } = await this.#deps.fs.space(this.#deps.directory);
-    return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskParts)), freeBytes };
+    return { usualBytes: Math.min(limits.reserveBytes, Math.floor(totalBytes / limits.reserveDiskDivisor)), freeBytes };
   }
 
   #setFull(isFull: boolean): void {
@@ -164,7 +164,7 @@ export class DiskReserve {
 
 /** How much of the free space the reserve may take: holding it must not fill the disk. */
 function holdable(freeBytes: number): number {
-  return Math.floor((freeBytes * limits.reserveSpareParts) / (limits.reserveSpareParts + 1));
+  return Math.floor((freeBytes * limits.reserveMarginDivisor) / (limits.reserveMarginDivisor + 1));
 }
 
 async function cut(file: OpenFile, bytes: number): Promise<void> {

@@ -69,23 +69,23 @@ function lockOpenFile({ tryLock }: LockAddon): TryLock {
 }
 
 /** Notes in files that this process has locked through LevelDB. */
-const notes = new Map<string, string>();
+const keyRecords = new Map<string, string>();
 
 async function lockForProcess(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
   const { dev, ino } = statSync(dirname(path));
   const name = `${dev}:${ino}/${basename(path)}`;
-  const heldBy = notes.get(name);
+  const heldBy = keyRecords.get(name);
   if (heldBy !== undefined) return { heldBy };
-  notes.set(name, note);
+  keyRecords.set(name, note);
   let lock: LockAttempt | undefined;
   try {
     lock = await attempt(note, open, lockThroughLevel);
   } finally {
-    if (lock === undefined || 'heldBy' in lock) notes.delete(name);
+    if (lock === undefined || 'heldBy' in lock) keyRecords.delete(name);
   }
   if ('heldBy' in lock) return lock;
   const { release } = lock;
-  return { release: () => release().finally(() => notes.delete(name)) };
+  return { release: () => release().finally(() => keyRecords.delete(name)) };
 }
 
 const lockThroughLevel: TryLock = async ({ path }) => {
@@ -121,6 +121,6 @@ async function writeNote(file: OpenFile, note: string): Promise<void> {
 }
 
 async function readNote(file: OpenFile): Promise<string> {
-  const bytes = new Uint8Array(limits.lockNoteBytesMax);
+  const bytes = new Uint8Array(limits.lockOwnerTextBytesMax);
   return Buffer.from(bytes.buffer, 0, await file.read(bytes, 0)).toString('latin1');
 }

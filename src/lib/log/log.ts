@@ -7,7 +7,7 @@ import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { assert, CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
-import type { AppendWitness } from './append-batch.js';
+import type { AppendObserver } from './append-batch.js';
 import { Appender } from './appender.js';
 import type { FileSystem } from './file-system.js';
 import type { LogPosition, NewRecord, RecordPlace, ScannedRecord } from './record.js';
@@ -16,7 +16,7 @@ import { recoverLog } from './recovery.js';
 import { type DamagedStretch, type ScanReport, scanSealed } from './scanner.js';
 import type { Segment, SegmentInfo } from './segment.js';
 
-export type { AppendWitness } from './append-batch.js';
+export type { AppendObserver } from './append-batch.js';
 export type { RecordReader } from './record-reader.js';
 
 export interface LogDeps {
@@ -84,7 +84,7 @@ export class Log {
    * Like `append`, for one record of many: instead of a promise there is a witness. Its `durable` or `failed` is called later,
    * in log order, once, with the index given here. Throws when the record is not taken; the witness is then not called.
    */
-  enqueue(record: NewRecord, witness: AppendWitness, index: number): void {
+  enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
     this.#appender.enqueue(record, witness, index);
   }
 

@@ -1,7 +1,7 @@
 // One record held open. Its head is checked when it is opened; each read checks the blocks
 // it touches. A small record is read into memory as a whole, by one read of the file.
 
-import { SpareBuffers } from '../../base/async/buffer-pool.js';
+import { BufferPool } from '../../base/async/buffer-pool.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
@@ -19,7 +19,7 @@ import {
 const { blockBytes } = limits;
 
 /** For small records. Callers get copies of the bytes in these buffers. */
-const spares = new SpareBuffers(limits.spareRecordBytes, limits.spareRecordsCountMax);
+const spares = new BufferPool(limits.pooledRecordBytes, limits.pooledRecordsCountMax);
 
 /** What records are read from: a segment, or whatever else holds records. */
 export interface RecordSource {
@@ -81,7 +81,7 @@ export class RecordReader {
     const length = firstReadBytes(segment, offset, lengthHint);
     if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
       return undefined;
-    const lent = length <= limits.spareRecordBytes ? spares.take() : undefined;
+    const lent = length <= limits.pooledRecordBytes ? spares.take() : undefined;
     const bytes = lent?.subarray(0, length) ?? newBytes(length);
     const header = file.readNow(bytes, offset) === length ? wholeRecord(bytes, saltChecksum, offset) : undefined;
     if (header === undefined) {

@@ -39,7 +39,7 @@ export interface StateMachineDeps {
   readonly shelf: SnapshotShelf;
   readonly clock: Clock;
   /** Frees some disk space for writes that cannot wait. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
   /** `state` has been replaced: whatever was read from the old one may be out of date. */
   readonly onReplaced: () => void;
   /** The group's members, or their addresses, have changed. */
@@ -254,8 +254,8 @@ async function readGroup(reader: RowReader): Promise<Group> {
   return decodeGroup(row);
 }
 
-function levelOptions({ clock, makeRoom }: StateMachineDeps): LevelDbOptions {
-  return { clock, makeRoom };
+function levelOptions({ clock, makeSpace }: StateMachineDeps): LevelDbOptions {
+  return { clock, makeSpace };
 }
 
 async function openDatabase(deps: StateMachineDeps, number: number): Promise<Current> {

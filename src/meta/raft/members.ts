@@ -19,7 +19,7 @@ export interface Members {
    * Has the group refuse servers, for good, of releases that know nothing of copies. `failed_precondition` names members that are
    * of such a release, `unavailable` those that have not been heard of.
    */
-  requireCopies(): Promise<void>;
+  requireReplicas(): Promise<void>;
 }
 
 export function membersOf(node: RaftNode): Members {
@@ -43,7 +43,7 @@ export function membersOf(node: RaftNode): Members {
       if (node.transferLeadership(find(name).id)) return;
       throw new CairnError('failed_precondition', 'only the leader hands over, and only to a voter');
     },
-    requireCopies: () => node.raiseVersion(copiesVersion),
+    requireReplicas: () => node.raiseVersion(copiesVersion),
   };
 }
 

@@ -7,7 +7,7 @@ import { sleep } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { type LogRecord, LogRecordSchema } from '../../gen/cairn/raft/v1/raft_pb.js';
-import type { AppendWitness } from '../../lib/log/append-batch.js';
+import type { AppendObserver } from '../../lib/log/append-batch.js';
 import { Log, type LogDeps } from '../../lib/log/log.js';
 import type { ScannedRecord } from '../../lib/log/record.js';
 import type { RaftStorage } from '../../lib/raft/driver-deps.js';
@@ -22,7 +22,7 @@ const recordVersion = 1;
 export interface RaftLogStoreDeps
   extends Omit<LogDeps, 'durability' | 'segmentBytesTarget' | 'isSequence' | 'onDamage'> {
   /** Frees some disk space for writes that cannot wait. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
 }
 
 interface NewLogRecord {
@@ -115,9 +115,9 @@ export class RaftLogStore implements RaftStorage {
   }
 
   async #writeDelayed(): Promise<void> {
-    const { clock, makeRoom } = this.#deps;
+    const { clock, makeSpace } = this.#deps;
     // If no room can be made, there may be some after a while.
-    await makeRoom?.().catch(() => {});
+    await makeSpace?.().catch(() => {});
     await sleep(clock, limits.diskRetryMilliseconds);
     for (const write of this.#delayed.splice(0)) this.#write(write);
   }
@@ -156,7 +156,7 @@ export class RaftLogStore implements RaftStorage {
       }),
     );
     const last = entries.at(-1)?.index ?? 0;
-    const witness: AppendWitness = {
+    const witness: AppendObserver = {
       durable: (_index, { segment }) => {
         this.#lastIndexes.set(segment, Math.max(last, this.#lastIndexes.get(segment) ?? 0));
         settled();

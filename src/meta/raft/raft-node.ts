@@ -61,7 +61,7 @@ export interface RaftNodeDeps {
   readonly random: Random;
   readonly logger: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
   /** Frees some disk space for writes that cannot wait. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
   /** While the node knows no leader, told repeatedly which peers do not respond; afterwards told of none. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
   /** The node has stopped taking part because of `error`. */
@@ -128,7 +128,7 @@ export class RaftNode implements PeerHost {
   }
 
   async #open(): Promise<void> {
-    const { options, directory, fs, clock, random, logger, makeRoom } = this.#deps;
+    const { options, directory, fs, clock, random, logger, makeSpace } = this.#deps;
     const identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
     this.shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
@@ -137,7 +137,7 @@ export class RaftNode implements PeerHost {
       directory: join(directory, 'log'),
       random,
       clock,
-      makeRoom,
+      makeSpace,
     });
     this.#log = store;
     this.#links = new PeerLinks({
@@ -170,7 +170,7 @@ export class RaftNode implements PeerHost {
         fs,
         directory: join(directory, 'state'),
         shelf: this.shelf,
-        ...{ clock, makeRoom },
+        ...{ clock, makeSpace },
         onReplaced: () => {
           for (const listener of this.#replacedListeners) listener();
         },

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { errorCode } from '../../base/errors.js';
-import type { Marks, Need, RootKind } from '../../store/gc/root.js';
+import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
 import { blockKeys, decodeBlockVersion } from './block-rows.js';
 import { readBlockNode } from './read-node.js';
 
@@ -29,7 +29,7 @@ export function blockRoots(store: Pick<BlobStore, 'open'>): RootKind {
 }
 
 /** What versions need, by the roots of their trees. */
-export function blocksNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Need {
+export function blocksNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;

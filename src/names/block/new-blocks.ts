@@ -2,20 +2,20 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
-import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
+import { NewBlobs, type NewBlobsDeps } from '../../store/gc/new-blobs.js';
 import { type BlockNode, type BlockPart, encodeBlockNode } from './block-node.js';
 import type { BlockNodes } from './block-tree.js';
 import { readBlockNode } from './read-node.js';
 
 export class NewBlocks implements BlockNodes {
-  readonly #store: NewPartsDeps['store'];
-  readonly #stored: NewParts;
+  readonly #store: NewBlobsDeps['store'];
+  readonly #stored: NewBlobs;
   /** To be called when a version has the blocks, or none will. */
   readonly release: () => void;
 
-  constructor(deps: NewPartsDeps) {
+  constructor(deps: NewBlobsDeps) {
     this.#store = deps.store;
-    this.#stored = new NewParts(deps);
+    this.#stored = new NewBlobs(deps);
     this.release = this.#stored.release;
   }
 

@@ -140,7 +140,7 @@ export class NumberedFiles {
 
   /**
    * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedAtOnceCountMax`, there may be more. The newest of all stays.
+   * `prunedPerTxnCountMax`, there may be more. The newest of all stays.
    */
   async prune(ino: bigint, rule: KeepRule, { before, isQuestion }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
@@ -155,7 +155,7 @@ export class NumberedFiles {
     });
     if (!succeeded) throw noFile(ino);
     const roots = pruned.map(({ tree }) => tree.blob);
-    retention.letGo(blocksNeed(store, roots));
+    retention.release(blocksNeed(store, roots));
     return pruned;
   }
 
@@ -183,7 +183,7 @@ export class NumberedFiles {
       });
       if (!succeeded) return undefined;
       const roots = [row, ...items.map(({ value }) => decodeBlockVersion(value))].map(({ tree }) => tree.blob);
-      retention.letGo(blocksNeed(store, roots));
+      retention.release(blocksNeed(store, roots));
       return more ? 'more' : 'removed';
     };
     await this.#turns.hold(`${ino}`, async () => {
@@ -215,7 +215,7 @@ export class NumberedFiles {
       const version = (before?.version ?? 0) + 1;
       const latest = { ...after, ino, version, storedAt: nextVersionTime(clock.now(), before?.storedAt) };
       const value = encodeBlockVersion(latest);
-      const { succeeded } = await retention.storing(
+      const { succeeded } = await retention.commitRoot(
         () => added.refuseDeleted(),
         (writer) =>
           writer.txn({

@@ -28,7 +28,7 @@ export class ChunkBuffer {
   }
 
   #grow(needed: number): boolean {
-    const { gatheredChunkBytesMin: free, gatheredChunkBytesMax: most } = limits;
+    const { bufferedChunkBytesMin: free, bufferedChunkBytesMax: most } = limits;
     if (needed > most) return false;
     const size = Math.min(Math.max(needed, 2 * this.#buffer.length), most);
     const more = Math.max(0, size - free) - this.#taken;

@@ -21,7 +21,9 @@ export class StoreSpill implements ChunkSpill {
   readonly #writing: Promise<Digest>;
 
   constructor(store: Pick<BlobStore, 'write'>) {
-    this.#writing = store.write(this.#pieces, { part: true, signal: this.#stop.signal }).then(({ digest }) => digest);
+    this.#writing = store
+      .write(this.#pieces, { collectable: true, signal: this.#stop.signal })
+      .then(({ digest }) => digest);
     // A failed write is reported by `finish`; until then it must not count as unhandled.
     this.#writing.catch(() => this.#pieces.return());
   }

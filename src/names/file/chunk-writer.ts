@@ -115,7 +115,7 @@ export class ChunkWriter {
     while (open.spill === undefined) {
       if (open.buffer.append(bytes)) return;
       if (this.#spare !== undefined) this.#dropSpare();
-      else if (this.#writes.length > 0 && open.size <= limits.gatheredChunkBytesMax) await this.#writes.shift();
+      else if (this.#writes.length > 0 && open.size <= limits.bufferedChunkBytesMax) await this.#writes.shift();
       else await this.#spill(open);
     }
     await open.spill.append(bytes);
@@ -141,7 +141,7 @@ export class ChunkWriter {
 
   async #endChunk(): Promise<void> {
     const open = this.#open!;
-    const isFull = this.#writes.length >= limits.chunkWritesUnderWayCountMax;
+    const isFull = this.#writes.length >= limits.chunkWritesInFlightCountMax;
     if (open.spill === undefined && isFull) await this.#writes.shift();
     // From here on `discard` must not release the buffer, since it is still being written.
     this.#open = undefined;
@@ -164,7 +164,7 @@ export class ChunkWriter {
       // A small one is not worth the question: the store writes it only if it does not have it.
       const isSmall = digest.size <= limits.packedBlobBytesMax;
       const [held] = isSmall ? [] : await store.stat([digest.hash], { held: true });
-      if (held === undefined) await store.write(buffer.bytes, { expect: digest, part: true });
+      if (held === undefined) await store.write(buffer.bytes, { expect: digest, collectable: true });
     } finally {
       buffer.clear();
       this.#dropSpare();

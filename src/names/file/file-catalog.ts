@@ -49,7 +49,7 @@ export class FileCatalog {
     this.#remover = new FileRemover({
       ...{ kv: deps.kv, adder: this.#adder },
       read: (fileId) => this.#readById(fileId),
-      letGo: (manifests) => this.#letGo(manifests),
+      release: (manifests) => this.#release(manifests),
     });
   }
 
@@ -141,7 +141,7 @@ export class FileCatalog {
       const isDone = isQuestion || versions.length === 0 || (await this.#remove(found, versions));
       return isDone ? versions.map((version) => fileInfo(found.row, version)) : undefined;
     });
-    if (!isQuestion) this.#letGo(pruned.map(({ manifest }) => manifest));
+    if (!isQuestion) this.#release(pruned.map(({ manifest }) => manifest));
     return pruned;
   }
 
@@ -179,9 +179,9 @@ export class FileCatalog {
     return this.#remover.delete(fileId, when);
   }
 
-  #letGo(manifests: readonly BlobHash[]): void {
+  #release(manifests: readonly BlobHash[]): void {
     const { store, retention } = this.#deps;
-    retention.letGo(manifestsNeed(store, manifests));
+    retention.release(manifestsNeed(store, manifests));
   }
 
   async counts(): Promise<FileCounts> {

@@ -19,7 +19,7 @@ export interface FileRemoverDeps {
   /** Throws `not_found` if there is no such file. */
   readonly read: (fileId: string) => Promise<FoundFile>;
   /** Told the manifests of versions that are gone. */
-  readonly letGo: (manifests: readonly BlobHash[]) => void;
+  readonly release: (manifests: readonly BlobHash[]) => void;
 }
 
 /** It waits until it is resolved or rejected. */
@@ -70,7 +70,7 @@ export class FileRemover {
       let taken: Removal[] = [];
       try {
         await this.#deps.adder.change(async () => {
-          taken = take(waiting, taken.length === 0 ? limits.filesDeletedAtOnceCountMax : 1);
+          taken = take(waiting, taken.length === 0 ? limits.filesDeletedPerTxnCountMax : 1);
           return (await this.#remove(await this.#readAllowed(taken))) || undefined;
         });
       } catch (error) {
@@ -102,7 +102,7 @@ export class FileRemover {
   /** Whether they were removed: not, when one of the files or their counts changed since they were read. */
   async #remove(files: readonly AllowedRemoval[]): Promise<boolean> {
     if (files.length === 0) return true;
-    const { kv, letGo } = this.#deps;
+    const { kv, release } = this.#deps;
     const rows = files.map(({ row }) => row);
     const counts = await readCounts(kv, rows[0]!.fileId);
     const left = rows
@@ -115,7 +115,7 @@ export class FileRemover {
       success: [...rows.flatMap(deletesOf), { kind: 'put', key: counts.key, value: encodeCounts(left) }],
     });
     if (!succeeded) return false;
-    letGo(manifests.flat());
+    release(manifests.flat());
     for (const { removal, row } of files) removal.resolve(row);
     return true;
   }
@@ -135,13 +135,13 @@ export class FileRemover {
 
   /** Of a file that is gone, so that nobody can find them any more. */
   async #deleteVersions(fileId: string): Promise<void> {
-    const { kv, letGo } = this.#deps;
+    const { kv, release } = this.#deps;
     for (let more = true; more; ) {
       const page = await kv.range(prefixRange(fileKeys.versions(fileId)));
       const [first, last] = [page.items[0], page.items.at(-1)];
       if (first === undefined || last === undefined) return;
       await kv.txn({ success: [{ kind: 'delete', range: { start: first.key, end: nextKey(last.key) } }] });
-      letGo(page.items.map(manifestOf));
+      release(page.items.map(manifestOf));
       more = page.more;
     }
   }

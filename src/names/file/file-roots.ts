@@ -7,7 +7,7 @@ import type { ManifestNode } from '../../format/chunk/manifest-node.js';
 import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 import { keyText } from '../../meta/keys.js';
 import type { RootDeps } from '../../store/gc/data-kind.js';
-import type { Marks, Need, RootKind } from '../../store/gc/root.js';
+import type { Marks, Referrer, RootKind } from '../../store/gc/root.js';
 import { decodeFileRow, decodeVersionRow, fileKeys } from './file-rows.js';
 import { decodeUploadRow, uploadKeys } from './upload-rows.js';
 
@@ -73,7 +73,7 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
 }
 
 /** What versions of files need, by the roots of their manifests. */
-export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Need {
+export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -84,7 +84,7 @@ export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly Bl
 }
 
 /** What an upload needs, according to the saved nodes of its manifest. */
-export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Need {
+export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -95,7 +95,7 @@ export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Ne
 }
 
 /** What an upload under way needs at the moment when `mark` is called. */
-export function builderNeed(store: Pick<BlobStore, 'open'>, builder: ManifestBuilder): Need {
+export function builderNeed(store: Pick<BlobStore, 'open'>, builder: ManifestBuilder): Referrer {
   return {
     async mark(marks) {
       const { stored, open, nodes } = builder.soFar;

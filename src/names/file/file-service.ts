@@ -26,7 +26,7 @@ import { checkContentType, checkFileName } from './file-name.js';
 import { builderNeed, manifestsNeed } from './file-roots.js';
 import { chunksPage, firstChunksOfNew, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
-import { CopyingStore } from './min-replicas-store.js';
+import { MinReplicasStore } from './min-replicas-store.js';
 import { type FoundVersion, type OpenFile, openFile } from './open-file.js';
 import { resolvePage } from './page.js';
 import { storeWhole } from './store-whole.js';
@@ -91,7 +91,7 @@ export class FileService {
     checkContentType(contentType);
     await this.#catalog.checkNew({ name, ifExists, when });
     const { retention } = this.#deps;
-    const store = copiesMin ? new CopyingStore(this.#deps.store, copiesMin) : this.#deps.store;
+    const store = copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
     const { deletedCount } = retention;
     const builder = new ManifestBuilder(store);
     const need = builderNeed(store, builder);
@@ -105,7 +105,7 @@ export class FileService {
       const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount });
       return { chunks, ...info };
     } catch (error) {
-      retention.letGo(need);
+      retention.release(need);
       throw error;
     } finally {
       release();
@@ -204,7 +204,7 @@ export class FileService {
 
   /**
    * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedAtOnceCountMax`, there may be more. The latest version stays. Throws `not_found` if there is no such file.
+   * `prunedPerTxnCountMax`, there may be more. The latest version stays. Throws `not_found` if there is no such file.
    */
   prune(fileId: string, rule: KeepRule, options?: PruneOptions): Promise<FileInfo[]> {
     return this.#catalog.prune(fileId, rule, options);

@@ -14,7 +14,7 @@ import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 
-export class CopyingStore extends ForwardingStore {
+export class MinReplicasStore extends ForwardingStore {
   readonly #copiesMin: number;
 
   constructor(store: BlobStore, copiesMin: number) {

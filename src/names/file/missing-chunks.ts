@@ -30,7 +30,7 @@ async function storeAgain(store: Store, hash: BlobHash): Promise<void> {
   try {
     const copy = await store.open(hash);
     if (copy === undefined) throw deleted(hash);
-    await store.write(blobPieces(copy), { expect: copy.digest, part: true }).finally(() => copy.close());
+    await store.write(blobPieces(copy), { expect: copy.digest, collectable: true }).finally(() => copy.close());
   } catch (error) {
     // What is damaged counts as missing.
     throw errorCode(error) === 'corrupt' ? deleted(hash) : error;

@@ -15,6 +15,9 @@ export async function storeWhole(
   if (bytes.length === 0) return builder.finish();
   const chunk: Chunk = { digest: digestChunk(bytes), sha256: hash('sha256', bytes, 'buffer') };
   await builder.add(chunk);
-  const [manifest] = await Promise.all([builder.finish(), store.write(bytes, { expect: chunk.digest, part: true })]);
+  const [manifest] = await Promise.all([
+    builder.finish(),
+    store.write(bytes, { expect: chunk.digest, collectable: true }),
+  ]);
   return manifest;
 }

@@ -109,9 +109,9 @@ export class VersionAdder {
       const groups: Promise<void>[] = [];
       // New files that begin together are counted in one row, and each group has another.
       let countsRow = this.#deps.random.bytes(1)[0]!;
-      for (let at = 0; at < taken.length; at += limits.versionsAddedAtOnceCountMax) {
+      for (let at = 0; at < taken.length; at += limits.versionsPerTxnCountMax) {
         const idStart = toHex(Uint8Array.of(countsRow++));
-        groups.push(this.#addTogether(taken.slice(at, at + limits.versionsAddedAtOnceCountMax), idStart));
+        groups.push(this.#addTogether(taken.slice(at, at + limits.versionsPerTxnCountMax), idStart));
       }
       await Promise.all(groups);
     }
@@ -123,7 +123,7 @@ export class VersionAdder {
     const taken = new Map<string, Waiting>();
     this.#waiting = this.#waiting.filter((waiting) => {
       const { name } = waiting.added;
-      if (taken.size === limits.versionsTakenAtOnceCountMax || taken.has(name)) return true;
+      if (taken.size === limits.versionsInFlightCountMax || taken.has(name)) return true;
       taken.set(name, waiting);
       return false;
     });
@@ -166,7 +166,7 @@ export class VersionAdder {
       }
     };
     try {
-      await this.#deps.retention.storing(look, add);
+      await this.#deps.retention.commitRoot(look, add);
       for (const { added, resolve, reject } of open) this.#addAlone(added).then(resolve, reject);
     } catch (error) {
       for (const { reject } of open) reject(error);
@@ -192,7 +192,7 @@ export class VersionAdder {
         await added.beside?.check();
         return undefined;
       });
-    return this.#deps.retention.storing(
+    return this.#deps.retention.commitRoot(
       () => this.#refuseMissing(added),
       (writer) => this.#names.hold(added.name, () => add(writer)),
     );

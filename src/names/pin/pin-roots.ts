@@ -1,7 +1,7 @@
 // What pins need: a blob, or all that a tree or a file is made of.
 
 import type { BlobStore } from '../../base/blob-store.js';
-import type { Need, RootKind } from '../../store/gc/root.js';
+import type { Referrer, RootKind } from '../../store/gc/root.js';
 import { manifestsNeed } from '../file/file-roots.js';
 import { treeNeed } from '../tree/tree-roots.js';
 import { decodePin, type Pin, pinKeys } from './pin-rows.js';
@@ -21,7 +21,7 @@ export function pinRoots(store: Pick<BlobStore, 'open'>): RootKind {
   };
 }
 
-export function pinNeed(store: Pick<BlobStore, 'open'>, { kind, blob }: Pick<Pin, 'kind' | 'blob'>): Need {
+export function pinNeed(store: Pick<BlobStore, 'open'>, { kind, blob }: Pick<Pin, 'kind' | 'blob'>): Referrer {
   if (kind === 'tree') return treeNeed(store, blob);
   if (kind === 'file') return manifestsNeed(store, [blob]);
   return {

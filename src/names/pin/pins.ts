@@ -36,7 +36,7 @@ export class Pins {
     checkName('pin', added.name);
     const { kv, clock, retention } = this.deps;
     const key = pinKeys.pin(added.name, added.blob);
-    return retention.storing(look, async (writer) => {
+    return retention.commitRoot(look, async (writer) => {
       const found = await kv.get(key);
       if (found !== undefined) return decodePin(found.value);
       const pin = { ...added, addedAt: clock.now() };
@@ -76,7 +76,7 @@ export class Pins {
     const { kv, retention, store } = this.deps;
     const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
     await kv.txn({ success: [{ kind: 'delete', range }] });
-    for (const { value } of items) retention.letGo(pinNeed(store, decodePin(value)));
+    for (const { value } of items) retention.release(pinNeed(store, decodePin(value)));
   }
 
   #rangeOf(name: string | undefined) {

@@ -4,7 +4,7 @@
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { decodeLfsObject, encodeLfsObject, lfsKeys } from './lfs-rows.js';
@@ -13,9 +13,9 @@ import { encodeAlias } from './target.js';
 
 export interface LfsObjectsDeps {
   readonly store: Pick<BlobStore, 'stat'>;
-  readonly notes: NoteStore;
+  readonly keyRecords: KeyRecordStore;
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
-  readonly retention: Pick<Retention, 'storing'>;
+  readonly retention: Pick<Retention, 'commitRoot'>;
 }
 
 export class LfsObjects {
@@ -28,24 +28,24 @@ export class LfsObjects {
 
   /** Records the blob that is stored under this SHA-256, durably. `conflict` if that blob is gone. */
   async add(repository: string, oid: BlobHash): Promise<void> {
-    const { store, notes, retention } = this.deps;
+    const { store, keyRecords, retention } = this.deps;
     const gone = () => new CairnError('conflict', `the object ${hashHex(oid)} was deleted meanwhile: push it again`);
-    const [blob] = await findAliased(notes, [oid]);
+    const [blob] = await findAliased(keyRecords, [oid]);
     if (blob === undefined) throw gone();
     const look = async () => {
       const [stat] = await store.stat([blob.hash], { kept: true });
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
-    await retention.storing(look, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
+    await retention.commitRoot(look, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
   }
 
   /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */
   async repairAlias(repository: string, oid: BlobHash): Promise<boolean> {
-    const { kv, notes } = this.deps;
-    if ((await findAliased(notes, [oid]))[0] !== undefined) return false;
+    const { kv, keyRecords } = this.deps;
+    if ((await findAliased(keyRecords, [oid]))[0] !== undefined) return false;
     const row = await kv.get(lfsKeys.object(repository, oid));
-    if (row !== undefined) await notes.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
+    if (row !== undefined) await keyRecords.write([{ key: oid, bytes: encodeAlias(decodeLfsObject(row.value).blob) }]);
     return row !== undefined;
   }
 

@@ -2,24 +2,27 @@
 
 import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { Note, NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { decodeReference, isLater, isReference, referenceKey } from './reference.js';
 import { decodeTarget, isAlias } from './target.js';
 
 /** An alias that exists stays, and so does a later value of a key. `invalid_argument`, before any write, for a malformed note. */
-export async function mergeNotes(store: Pick<NoteStore, 'read' | 'write'>, notes: readonly Note[]): Promise<void> {
-  if (!notes.every(isWellFormed)) throw new CairnError('invalid_argument', 'a note is neither an alias nor a key');
-  const known = await store.read(notes.map(({ key }) => key));
-  const newer = notes.filter(({ bytes }, index) => {
+export async function mergeNotes(
+  store: Pick<KeyRecordStore, 'read' | 'write'>,
+  keyRecords: readonly KeyRecord[],
+): Promise<void> {
+  if (!keyRecords.every(isWellFormed)) throw new CairnError('invalid_argument', 'a note is neither an alias nor a key');
+  const known = await store.read(keyRecords.map(({ key }) => key));
+  const newer = keyRecords.filter(({ bytes }, index) => {
     const other = known[index];
     return other === undefined || (isReference(bytes.length) && isLater(bytes, other));
   });
   if (newer.length > 0) await store.write(newer);
 }
 
-function isWellFormed({ key, bytes }: Note): boolean {
-  if (bytes.length > limits.noteBytesMax) return false;
+function isWellFormed({ key, bytes }: KeyRecord): boolean {
+  if (bytes.length > limits.keyRecordBytesMax) return false;
   try {
     const reference = decodeReference(bytes);
     if (reference === undefined) return isAlias(bytes) && decodeTarget(bytes).size >= 0;

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { decodeTarget, encodeTarget, targetBytes } from './target.js';
 
@@ -38,8 +38,11 @@ export function referenceKey({ namespace, key }: ReferenceName): BlobHash {
 /** `invalid_argument` for names and details that are too long together. */
 export function encodeReference({ blob = nowhere, writtenAt, namespace, key, details }: Reference): Uint8Array {
   const text = new TextEncoder().encode(JSON.stringify({ namespace, key, details }));
-  if (headBytes + text.length > limits.noteBytesMax) {
-    throw new CairnError('invalid_argument', `a key and what is said of it have at most ${limits.noteBytesMax} bytes`);
+  if (headBytes + text.length > limits.keyRecordBytesMax) {
+    throw new CairnError(
+      'invalid_argument',
+      `a key and what is said of it have at most ${limits.keyRecordBytesMax} bytes`,
+    );
   }
   const bytes = new Uint8Array(headBytes + text.length);
   bytes.set(encodeTarget(blob));
@@ -63,8 +66,8 @@ export function deletedAt(note: Uint8Array): number | undefined {
 }
 
 /** Tells references from second names by how long their notes are. */
-export function isReference(noteBytes: number): boolean {
-  return noteBytes > headBytes;
+export function isReference(keyRecordBytes: number): boolean {
+  return keyRecordBytes > headBytes;
 }
 
 /** Whether a note wins over another one under its key, on every node: the later one does. Second names are always the same. */
@@ -81,13 +84,16 @@ export function timeOf(note: Uint8Array): number {
 }
 
 /** What was last written under the name, also if that was a deletion. */
-export async function findReference(notes: NoteStore, name: ReferenceName): Promise<Reference | undefined> {
-  const [note] = await notes.read([referenceKey(name)]);
+export async function findReference(keyRecords: KeyRecordStore, name: ReferenceName): Promise<Reference | undefined> {
+  const [note] = await keyRecords.read([referenceKey(name)]);
   return note && decodeReference(note);
 }
 
 /** Undefined if there is none. Its blob may be gone, which is the same to whoever asks. */
-export async function readReference(notes: NoteStore, name: ReferenceName): Promise<LeadingReference | undefined> {
-  const reference = await findReference(notes, name);
+export async function readReference(
+  keyRecords: KeyRecordStore,
+  name: ReferenceName,
+): Promise<LeadingReference | undefined> {
+  const reference = await findReference(keyRecords, name);
   return reference?.blob && { ...reference, blob: reference.blob };
 }

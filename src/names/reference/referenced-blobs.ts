@@ -4,14 +4,14 @@
 // A reference keeps its blob from being collected, and from being deleted without force. A cache evicts the blob all the same.
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
-import type { ListedNote, ListedNotes } from '../../base/key-record-store.js';
+import type { ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { HashNumbers } from '../../store/gc/hash-set.js';
-import type { NeededBlobs } from '../../store/gc/reachability.js';
+import type { Reachability } from '../../store/gc/reachability.js';
 import type { Root } from '../../store/gc/root.js';
 import { decodeReference, isReference, type LeadingReference, type ReferenceName } from './reference.js';
 
-type Needed = Pick<NeededBlobs, 'find' | 'findUnneeded'>;
+type Needed = Pick<Reachability, 'find' | 'findUnreachable'>;
 
 /** A blob with one of the references that need it. */
 export interface ReferencedBlob extends ReferenceName {
@@ -19,19 +19,19 @@ export interface ReferencedBlob extends ReferenceName {
 }
 
 export class ReferencedBlobs {
-  readonly #notes: ListedNotes;
+  readonly #keyRecords: ListableKeyRecords;
   #marked: HashNumbers | undefined;
   /** Keys of references that were written since, by `hashKey`. */
   readonly #unread = new Map<string, BlobHash>();
   /** The question that was asked last. One waits for the other. */
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(notes: ListedNotes) {
-    this.#notes = notes;
-    notes.onWritten = (note) => this.#noteWritten(note);
+  constructor(keyRecords: ListableKeyRecords) {
+    this.#keyRecords = keyRecords;
+    keyRecords.onWritten = (note) => this.#keyRecordWritten(note);
   }
 
-  #noteWritten({ hash, size }: Digest): void {
+  #keyRecordWritten({ hash, size }: Digest): void {
     if (this.#marked === undefined || !isReference(size)) return;
     this.#unread.set(hashKey(hash), hash);
     // Where nobody asks for long, the next question begins anew.
@@ -44,7 +44,7 @@ export class ReferencedBlobs {
   }
 
   async find(blobs: readonly BlobHash[]): Promise<ReferencedBlob[]> {
-    if (blobs.length === 0 || this.#notes.count === 0) return [];
+    if (blobs.length === 0 || this.#keyRecords.count === 0) return [];
     const found = this.#last.then(() => this.#find(blobs));
     this.#last = found.catch(() => {});
     return found;
@@ -84,11 +84,11 @@ export class ReferencedBlobs {
       const marked = this.#marked ?? (await this.#markAll());
       const keys = [...this.#unread.values()];
       this.#unread.clear();
-      const notes = await this.#notes.read(keys).catch((error: unknown) => {
+      const keyRecords = await this.#keyRecords.read(keys).catch((error: unknown) => {
         this.#forget();
         throw error;
       });
-      for (const [i, key] of keys.entries()) addMark(marked, { key, bytes: notes[i] });
+      for (const [i, key] of keys.entries()) addMark(marked, { key, bytes: keyRecords[i] });
       if (this.#marked === marked) return marked;
     }
   }
@@ -98,7 +98,7 @@ export class ReferencedBlobs {
     // What is written from now on is told.
     this.#marked = marked;
     try {
-      for await (const note of this.#list(undefined, limits.notesListedCountMax)) addMark(marked, note);
+      for await (const note of this.#list(undefined, limits.keyRecordsListedCountMax)) addMark(marked, note);
     } catch (error) {
       this.#forget();
       throw error;
@@ -107,12 +107,12 @@ export class ReferencedBlobs {
   }
 
   /** From behind `after`, so many at once. */
-  async *#list(after: BlobHash | undefined, limit: number): AsyncGenerator<ListedNote> {
+  async *#list(after: BlobHash | undefined, limit: number): AsyncGenerator<ListedKeyRecord> {
     for (let from = after; ; ) {
-      const notes = await this.#notes.list(from, limit);
-      yield* notes;
-      if (notes.length < limit) return;
-      from = notes.at(-1)!.key;
+      const keyRecords = await this.#keyRecords.list(from, limit);
+      yield* keyRecords;
+      if (keyRecords.length < limit) return;
+      from = keyRecords.at(-1)!.key;
     }
   }
 }
@@ -122,7 +122,7 @@ function leadingIn(bytes: Uint8Array | undefined): LeadingReference | undefined 
   return reference?.blob && { ...reference, blob: reference.blob };
 }
 
-function addMark(marked: HashNumbers, { key, bytes }: ListedNote): void {
+function addMark(marked: HashNumbers, { key, bytes }: ListedKeyRecord): void {
   const reference = leadingIn(bytes);
   if (reference !== undefined) marked.set(reference.blob.hash, markOf(key));
 }
@@ -150,7 +150,7 @@ export function withReferences(needed: Needed, referenced: Pick<ReferencedBlobs,
         ...(await needed.find(blobs)),
       ]);
     },
-    findUnneeded: (blobs, rest) => needed.findUnneeded(blobs, rest),
+    findUnreachable: (blobs, rest) => needed.findUnreachable(blobs, rest),
   };
 }
 

@@ -5,16 +5,16 @@ import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.
 import type { Clock } from '../../base/clock.js';
 import { type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { needOf, type Retention } from '../../store/gc/retaining-store.js';
 import { encodeReference, findReference, type Reference, type ReferenceName, referenceKey } from './reference.js';
 
 export interface ReferencesDeps {
-  readonly notes: NoteStore;
+  readonly keyRecords: KeyRecordStore;
   readonly store: Pick<BlobStore, 'stat' | 'write'>;
-  readonly retention: Pick<Retention, 'storing' | 'hold'>;
+  readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
   /** Whether values are stored as parts, which GC deletes when no key references them. By default they are standalone blobs. */
-  readonly valuesAreParts?: (() => boolean) | undefined;
+  readonly valuesAreCollectable?: (() => boolean) | undefined;
   /** Whether other servers delete blobs of this store, too. */
   isShared(): boolean;
   readonly clock: Pick<Clock, 'now'>;
@@ -29,8 +29,8 @@ export class References {
     value: BlobSource,
     { details, ...options }: Pick<WriteOptions, 'signal' | 'size'> & Partial<Pick<Reference, 'details'>> = {},
   ): Promise<void> {
-    const { store, retention, valuesAreParts } = this.deps;
-    const { digest } = await store.write(value, { ...options, part: valuesAreParts?.() || undefined });
+    const { store, retention, valuesAreCollectable } = this.deps;
+    const { digest } = await store.write(value, { ...options, collectable: valuesAreCollectable?.() || undefined });
     const release = retention.hold(needOf([digest.hash]));
     await this.set(name, digest, details).finally(release);
   }
@@ -42,19 +42,19 @@ export class References {
       const [stat] = await store.stat([blob.hash], { held: true });
       if (stat === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(blob.hash)}`);
     };
-    const write = async () => this.#write(name, await findReference(this.deps.notes, name), blob, details);
+    const write = async () => this.#write(name, await findReference(this.deps.keyRecords, name), blob, details);
     if (isShared()) {
       // Whoever deletes the blob has it count as missing, and then looks for references: one of the two is seen.
       await write();
       await look();
     } else {
-      await retention.storing(look, write);
+      await retention.commitRoot(look, write);
     }
   }
 
   /** Returns whether there was one. Its blob stays at least until GC next reads all parts. */
   async delete(name: ReferenceName): Promise<boolean> {
-    const known = await findReference(this.deps.notes, name);
+    const known = await findReference(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;
     await this.#write(name, known, undefined, {});
     return true;
@@ -66,9 +66,9 @@ export class References {
     blob: Digest | undefined,
     details: Reference['details'],
   ): Promise<void> {
-    const { notes, clock } = this.deps;
+    const { keyRecords, clock } = this.deps;
     const writtenAt = Math.max(clock.now(), (replaced?.writtenAt ?? 0) + 1);
     const bytes = encodeReference({ namespace, key, blob, details, writtenAt });
-    await notes.write([{ key: referenceKey({ namespace, key }), bytes }]);
+    await keyRecords.write([{ key: referenceKey({ namespace, key }), bytes }]);
   }
 }

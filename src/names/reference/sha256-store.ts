@@ -26,14 +26,14 @@ import {
 } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
-import type { Note, NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { decodeTarget, encodeAlias } from './target.js';
 
 export interface Sha256StoreDeps {
   readonly store: NamedBlobs;
-  readonly notes: NoteStore;
+  readonly keyRecords: KeyRecordStore;
   /** The store's. */
   readonly durability: Durability;
 }
@@ -44,7 +44,7 @@ export class Sha256Store implements NamedBlobs {
   constructor(private readonly deps: Sha256StoreDeps) {}
 
   async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    const blobs = await findAliased(this.deps.notes, hashes);
+    const blobs = await findAliased(this.deps.keyRecords, hashes);
     const known = blobs.filter((blob) => blob !== undefined);
     const stats = await this.deps.store.stat(
       known.map(({ hash }) => hash),
@@ -55,7 +55,7 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    const [blob] = await findAliased(this.deps.notes, [hash]);
+    const [blob] = await findAliased(this.deps.keyRecords, [hash]);
     const handle = blob && (await this.deps.store.open(blob.hash));
     return (
       handle && {
@@ -86,12 +86,12 @@ export class Sha256Store implements NamedBlobs {
     expect: ExpectedBlob,
     options: WriteOptions,
   ): Promise<WriteResult> {
-    const { store, notes, durability } = this.deps;
+    const { store, keyRecords, durability } = this.deps;
     const pieces = new Interruptible(source);
     const waiting = new AbortController();
     let overtakenBy: WriteResult | undefined;
     const lookForOther = async () => {
-      await notes.written(expect.hash, waiting.signal);
+      await keyRecords.written(expect.hash, waiting.signal);
       const [stored] = waiting.signal.aborted ? [] : await this.stat([expect.hash], { kept: true });
       if (stored === undefined || waiting.signal.aborted) return;
       overtakenBy = { digest: toDigest(expect.hash, stored.size), existed: true, durability };
@@ -108,8 +108,8 @@ export class Sha256Store implements NamedBlobs {
       waiting.abort();
       // Also if it is there already: whoever sends the same bytes waits for it.
       // An alias of 0.2.0 stays as it is, since it keeps the blob from being evicted.
-      const [known] = await notes.read([expect.hash]);
-      await notes.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
+      const [known] = await keyRecords.read([expect.hash]);
+      await keyRecords.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
       return { ...result, digest: toDigest(expect.hash, digest.size) };
     } catch (error) {
       if (overtakenBy === undefined) throw error;
@@ -121,17 +121,17 @@ export class Sha256Store implements NamedBlobs {
   }
 
   async writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    const { store, notes } = this.deps;
+    const { store, keyRecords } = this.deps;
     const refused = blobs.map(({ digest, bytes }) => refusalOf(digest, sha256Digest(bytes)));
     const good = blobs.filter((_, index) => refused[index] === undefined);
     const named = good.map(({ bytes }) => ({ digest: digestBlob(bytes), bytes }));
     const names = good
-      .map(({ digest }, index): Note => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
+      .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptyHash));
     // Together, so that they wait for the disk once.
-    const [answers] = await Promise.all([store.writeMany(named, options), notes.keep(names)]);
+    const [answers] = await Promise.all([store.writeMany(named, options), keyRecords.keep(names)]);
     // While a blob was not there yet, its note may have been taken for a stale one.
-    await notes.keep(names);
+    await keyRecords.keep(names);
     let next = 0;
     return refused.map((refusal, index) => {
       if (refusal !== undefined) return refusal;
@@ -142,8 +142,11 @@ export class Sha256Store implements NamedBlobs {
 }
 
 /** The blobs that these SHA-256 hashes name. They may be gone. */
-export async function findAliased(notes: NoteStore, hashes: readonly BlobHash[]): Promise<(Digest | undefined)[]> {
-  return (await notes.read(hashes)).map((note, index) => {
+export async function findAliased(
+  keyRecords: KeyRecordStore,
+  hashes: readonly BlobHash[],
+): Promise<(Digest | undefined)[]> {
+  return (await keyRecords.read(hashes)).map((note, index) => {
     if (note !== undefined) return decodeTarget(note);
     return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
   });

@@ -3,7 +3,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
-import type { FoundNote, OwnNotes } from '../../base/key-record-store.js';
+import type { FoundKeyRecord, LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { deletedAt, timeOf } from './reference.js';
 import { decodeTarget } from './target.js';
@@ -12,36 +12,36 @@ import { decodeTarget } from './target.js';
 const deletedPartMin = 0.25;
 
 /** A note with the blob that it leads to; undefined if it is damaged. */
-export interface NamingNote extends FoundNote {
+export interface NamingKeyRecord extends FoundKeyRecord {
   readonly blob: BlobHash | undefined;
 }
 
-export interface StaleNotesDeps {
-  readonly notes: Pick<OwnNotes, 'count' | 'list'>;
+export interface StaleKeyRecordsDeps {
+  readonly keyRecords: Pick<LocalKeyRecordStore, 'count' | 'list'>;
   /** Drops those of the notes whose blobs are gone. */
-  dropStale(notes: readonly NamingNote[]): Promise<void>;
+  dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
   /** Grows with each deletion. */
   deletedCount(): number;
   readonly clock: Pick<Clock, 'after' | 'now'>;
   readonly onFailed: (error: unknown) => void;
 }
 
-export class StaleNotes {
-  readonly #deps: StaleNotesDeps;
+export class StaleKeyRecords {
+  readonly #deps: StaleKeyRecordsDeps;
   /** How many blobs had been deleted when the last look was over. Nobody knows that of an earlier process, so a look is due at first. */
   #lookedAt = Number.NEGATIVE_INFINITY;
   #cancel = () => {};
   #looking: Promise<void> = Promise.resolve();
   #isClosed = false;
 
-  constructor(deps: StaleNotesDeps) {
+  constructor(deps: StaleKeyRecordsDeps) {
     this.#deps = deps;
   }
 
   start(): void {
-    const { clock, notes, deletedCount, onFailed } = this.#deps;
-    this.#cancel = clock.after(limits.staleNotesPauseMilliseconds, () => {
-      const isDue = notes.count > 0 && deletedCount() - this.#lookedAt > deletedPartMin * notes.count;
+    const { clock, keyRecords, deletedCount, onFailed } = this.#deps;
+    this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
+      const isDue = keyRecords.count > 0 && deletedCount() - this.#lookedAt > deletedPartMin * keyRecords.count;
       if (isDue) this.#looking = this.look().catch(onFailed);
       void this.#looking.then(() => {
         if (!this.#isClosed) this.start();
@@ -51,19 +51,19 @@ export class StaleNotes {
 
   /** Looks at all notes now. */
   async look(): Promise<void> {
-    const { notes, dropStale, deletedCount, clock } = this.#deps;
+    const { keyRecords, dropStale, deletedCount, clock } = this.#deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;
     let after: BlobHash | undefined;
     for (let isLast = false; !isLast && !this.#isClosed; ) {
-      const found = await notes.list(after, limits.notesListedCountMax);
+      const found = await keyRecords.list(after, limits.keyRecordsListedCountMax);
       // A deleted key wins over older copies on other nodes, until these must have heard of it. What a clock that is fast has dated wins
       // over what is written now, unless its writer knows it.
       const isOld = (note: Uint8Array) => timeOf(note) <= (deletedAt(note) === undefined ? now : deletedBefore);
       const old = found.filter(({ bytes }) => bytes === undefined || isOld(bytes));
       await dropStale(old.map((note) => ({ ...note, blob: note.bytes && decodeTarget(note.bytes).hash })));
       after = found.at(-1)?.key;
-      isLast = found.length < limits.notesListedCountMax;
+      isLast = found.length < limits.keyRecordsListedCountMax;
     }
     this.#lookedAt = deletedCount();
   }
@@ -77,9 +77,9 @@ export class StaleNotes {
 
 /** For a node by itself. `has` tells whether a blob is there at this moment. */
 export async function dropStaleAlone(
-  notes: Pick<OwnNotes, 'drop'>,
+  keyRecords: Pick<LocalKeyRecordStore, 'drop'>,
   has: (blob: BlobHash) => boolean,
-  found: readonly NamingNote[],
+  found: readonly NamingKeyRecord[],
 ): Promise<void> {
   const blobs = new Map(found.map(({ key, blob }) => [hashKey(key), blob]));
   const isHeld = (key: BlobHash) => {
@@ -87,5 +87,5 @@ export async function dropStaleAlone(
     return blob !== undefined && has(blob);
   };
   const stale = found.filter(({ key }) => !isHeld(key));
-  if (stale.length > 0) await notes.drop(stale, isHeld);
+  if (stale.length > 0) await keyRecords.drop(stale, isHeld);
 }

@@ -6,7 +6,7 @@
 
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
-import type { ListedNote } from '../../base/key-record-store.js';
+import type { ListedKeyRecord } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { textKey } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -20,7 +20,7 @@ export interface UnclassifiedBlobsDeps {
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly leaseSeconds: number;
   /** All notes of the cluster, in order of keys; an empty page is the end. */
-  listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
+  listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
 }
 
 export class UnclassifiedBlobs {
@@ -67,7 +67,7 @@ export class UnclassifiedBlobs {
     const startedAt = clock.monotonic();
     const found = new HashSet();
     let total = 0;
-    const pageAfter = (after?: BlobHash) => listNotes(after, limits.notesListedCountMax);
+    const pageAfter = (after?: BlobHash) => listNotes(after, limits.keyRecordsListedCountMax);
     for (let page = await pageAfter(); page.length > 0; page = await pageAfter(page.at(-1)!.key)) {
       for (const { bytes } of page) {
         if (bytes === undefined || !isUnclassifiedAlias(bytes)) continue;

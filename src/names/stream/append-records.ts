@@ -7,8 +7,8 @@ import { errorCode } from '../../base/errors.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { nextKey } from '../../meta/keys.js';
 import type { Operation } from '../../meta/kv.js';
-import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
-import type { Need } from '../../store/gc/root.js';
+import { NewBlobs, type NewBlobsDeps } from '../../store/gc/new-blobs.js';
+import type { Referrer } from '../../store/gc/root.js';
 import { addedRate } from './bit-rate.js';
 import { type Joined, joinRuns } from './piece-runs.js';
 import { PieceSource, type StreamPieces } from './stream-pieces.js';
@@ -16,7 +16,7 @@ import { markOf, type RecordMark, type StreamRecord, totalLength } from './strea
 import { encodePiece, encodeTail, type StreamPiece, type StreamTail, streamKeys } from './stream-rows.js';
 import { type KnownTail, tailUnchanged } from './stream-tails.js';
 
-export interface AppendDeps extends NewPartsDeps {
+export interface AppendDeps extends NewBlobsDeps {
   readonly clock: Clock;
   readonly pieces: StreamPieces;
   readonly nodeId: string;
@@ -79,7 +79,7 @@ export async function storeRecords(
     const range = { start: streamKeys.piece(tail.id, start + 1), end: nextKey(streamKeys.piece(tail.id, tail.end)) };
     success.push({ kind: 'delete', range });
   }
-  const stored = new NewParts(deps);
+  const stored = new NewBlobs(deps);
   try {
     await stored.write(whole, { expect });
   } catch (error) {
@@ -90,13 +90,13 @@ export async function storeRecords(
     tail: next,
     async commit(before) {
       const compares = [tailUnchanged({ tail, revision: before })];
-      const { succeeded, revision } = await retention.storing(
+      const { succeeded, revision } = await retention.commitRoot(
         () => stored.refuseDeleted(),
         (writer) => writer.txn({ compares, success }),
       );
       if (!succeeded) return undefined;
       pieces.remember(tail.id, { ...piece, start: tail.end, marks: added }, bytes);
-      if (earlier.replaced.length > 0) retention.letGo(piecesNeed(earlier.replaced));
+      if (earlier.replaced.length > 0) retention.release(piecesNeed(earlier.replaced));
       return { tail: next, revision };
     },
     release: stored.release,
@@ -142,7 +142,7 @@ function placeOfLatestMetadata(marks: readonly RecordMark[], start: number): Str
 }
 
 /** What pieces need by themselves. */
-export function piecesNeed(pieces: readonly StreamPiece[]): Need {
+export function piecesNeed(pieces: readonly StreamPiece[]): Referrer {
   return {
     async mark(marks) {
       for (const { blob, start, end } of pieces) marks.add(blob, end - start);

@@ -261,7 +261,7 @@ export class LiveStreams {
     for (const { id, state, nodeId: last } of this.#tails.all()) {
       if (state === 'live' || (last !== nodeId && !standsInFor(last))) continue;
       const since = this.#stuck.get(id)?.since;
-      if (since === undefined || clock.now() - since >= limits.streamRoomPauseMilliseconds) this.#settle(id);
+      if (since === undefined || clock.now() - since >= limits.streamBackpressureMilliseconds) this.#settle(id);
     }
     this.#cancelSweep = clock.after(limits.streamSweepMilliseconds, () => this.#sweep());
   }

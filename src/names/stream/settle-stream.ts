@@ -7,7 +7,7 @@ import { limits } from '../../base/limits.js';
 import type { DiskSpace } from '../../base/node/disk-space.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
-import { NewParts, type NewPartsDeps } from '../../store/gc/new-blobs.js';
+import { NewBlobs, type NewBlobsDeps } from '../../store/gc/new-blobs.js';
 import { piecesNeed } from './append-records.js';
 import type { StreamCatalog } from './stream-catalog.js';
 import {
@@ -25,7 +25,7 @@ import { type KnownTail, tailUnchanged } from './stream-tails.js';
 /** A stream that becomes a blob takes at most this part of the free space, since others write, too. */
 const settledRoomPartMax = 0.75;
 
-export interface SettleDeps extends NewPartsDeps {
+export interface SettleDeps extends NewBlobsDeps {
   readonly kv: KvStore;
   readonly catalog: Pick<StreamCatalog, 'readTail'>;
   /** All bytes of a stream that is over. */
@@ -56,10 +56,10 @@ async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSigna
   if (row?.id !== tail.id) return false;
   if (row.blob !== undefined) return changePieces(deps, known, row.blob);
   await refuseWithoutRoom(deps, tail);
-  const stored = new NewParts(deps);
+  const stored = new NewBlobs(deps);
   try {
     const { hash } = await stored.write(bytesOf(tail, signal), { signal });
-    const { succeeded } = await retention.storing(
+    const { succeeded } = await retention.commitRoot(
       () => stored.refuseDeleted(),
       (writer) =>
         writer.txn({
@@ -109,7 +109,7 @@ async function changePieces(
       ),
     });
     if (!succeeded) return false;
-    retention.letGo(piecesNeed(pieces));
+    retention.release(piecesNeed(pieces));
     after = page.items.at(-1)!.key;
     more = page.more;
   }

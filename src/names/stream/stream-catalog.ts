@@ -165,7 +165,7 @@ export class StreamCatalog {
       return succeeded ? row : undefined;
     });
     if (blob !== undefined) {
-      retention.letGo({
+      retention.release({
         async mark(marks) {
           marks.add(blob);
           return true;

@@ -111,10 +111,10 @@ export class StreamWriter {
       const records = this.#isOver ? [] : this.#take();
       return records.length === 0 ? undefined : storeRecords(this.#deps, tail, records, written);
     };
-    const storing = store();
+    const commitRoot = store();
     // It is told when the records are waited for.
-    storing.catch(() => {});
-    return storing;
+    commitRoot.catch(() => {});
+    return commitRoot;
   }
 
   #take(): StreamRecord[] {

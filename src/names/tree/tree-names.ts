@@ -76,7 +76,7 @@ export class TreeNames {
   async set(added: NewNamedTree, look: () => Promise<void>): Promise<NamedTree> {
     checkTreeName(added.name);
     checkHost(added.host);
-    return this.deps.retention.storing(look, (writer) => this.#set(added, writer));
+    return this.deps.retention.commitRoot(look, (writer) => this.#set(added, writer));
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
@@ -160,7 +160,7 @@ export class TreeNames {
 
   /**
    * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedAtOnceCountMax`, there may be more. Throws `not_found` if there is no such name.
+   * `prunedPerTxnCountMax`, there may be more. Throws `not_found` if there is no such name.
    */
   async prune(name: string, rule: KeepRule, { before, next, isQuestion }: PruneOptions = {}): Promise<NamedTree[]> {
     checkTreeName(name);
@@ -188,7 +188,7 @@ export class TreeNames {
       const range = rangeOfVersions(name, from, from + limits.kvDeletedCountMax - 1);
       const trees = await this.#treesIn(range);
       await kv.txn({ success: [{ kind: 'delete', range }] });
-      this.#letGo(trees);
+      this.#release(trees);
     }
     const range = rangeOfVersions(name, from, last);
     return {
@@ -228,13 +228,13 @@ export class TreeNames {
   ): Promise<boolean> {
     const compares = [unchanged(treeNameKeys.name(name), read)];
     const { succeeded } = await this.deps.kv.txn({ compares, success });
-    if (succeeded) this.#letGo(trees);
+    if (succeeded) this.#release(trees);
     return succeeded;
   }
 
-  #letGo(trees: readonly BlobHash[]): void {
+  #release(trees: readonly BlobHash[]): void {
     const { store, retention } = this.deps;
-    if (trees.length > 0) retention.letGo(treesNeed(store, trees));
+    if (trees.length > 0) retention.release(treesNeed(store, trees));
   }
 
   /** The trees of the versions in a range. */

@@ -7,7 +7,7 @@ import { errorCode } from '../../base/errors.js';
 import { type NodeSource, nodesOf } from '../../format/tree/node-source.js';
 import { treeBlobs } from '../../format/tree/tree-blobs.js';
 import { TreeReader } from '../../format/tree/tree-reader.js';
-import type { Need, RootKind } from '../../store/gc/root.js';
+import type { Referrer, RootKind } from '../../store/gc/root.js';
 import { decodeVersion, treeNameKeys } from './tree-name-rows.js';
 
 const prefix = Buffer.from(treeNameKeys.allVersions()).toString();
@@ -35,7 +35,7 @@ export function treeRoots(store: Pick<BlobStore, 'open'>): RootKind {
 }
 
 /** What several trees need. */
-export function treesNeed(store: Pick<BlobStore, 'open'>, trees: readonly BlobHash[]): Need {
+export function treesNeed(store: Pick<BlobStore, 'open'>, trees: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -46,7 +46,7 @@ export function treesNeed(store: Pick<BlobStore, 'open'>, trees: readonly BlobHa
 }
 
 /** What one tree needs. */
-export function treeNeed(store: Pick<BlobStore, 'open'>, tree: BlobHash): Need {
+export function treeNeed(store: Pick<BlobStore, 'open'>, tree: BlobHash): Referrer {
   return {
     async mark(marks) {
       if (!marks.enter(tree)) return true;

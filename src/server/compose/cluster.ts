@@ -11,7 +11,7 @@ import { ClusterClient } from '../../client/services/cluster-client.js';
 import { type ClusterHealthSource, type NodeRole, nodeRoles, type RecoveryTask } from '../../cluster/cluster.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { ClusterMember } from '../../cluster/cluster-member.js';
-import type { StewardCalls } from '../../cluster/coordinator-calls.js';
+import type { CoordinatorCalls } from '../../cluster/coordinator-calls.js';
 import { MemberCluster, type MemberClusterDeps } from '../../cluster/member-cluster.js';
 import { NothingToMove, type Rebalancing } from '../../cluster/rebalancing.js';
 import { Recovery, type RecoveryDeps } from '../../cluster/recovery.js';
@@ -20,9 +20,9 @@ import { type TaskReport, Tasks } from '../../cluster/tasks.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
 import { readStoreId } from '../../store/cas/store-file.js';
-import { noteStore } from '../../store/replicated/placement/lost-store.js';
+import { keyRecordStore } from '../../store/replicated/placement/lost-store.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
-import { countBehind } from '../../store/replicated/placement/stale-marks.js';
+import { countStale } from '../../store/replicated/placement/stale-marks.js';
 import { StoreGeneration } from '../../store/replicated/placement/store-generation.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
@@ -57,7 +57,7 @@ export async function openNodes(deps: OpenNodesDeps): Promise<OwnNode> {
   const hasBlobs = config.meta !== 'level' && config.bucket === undefined;
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {
-    if (await noteStore(kv, config.nodeId, storeId)) {
+    if (await keyRecordStore(kv, config.nodeId, storeId)) {
       logger.warn('this node has lost the blobs that it had: it gets copies from the others');
     }
     generation = await StoreGeneration.open({
@@ -153,7 +153,7 @@ export async function composeCluster(deps: ClusterComposeDeps): Promise<ClusterC
         const stats = await deps.store.stat(hashes);
         return stats.map((stat) => [{ nodeId, role: 'current', isPresent: stat !== undefined }]);
       },
-      groupsBehind: () => countBehind(rows),
+      groupsBehind: () => countStale(rows),
       placementEpoch: () => rows.get(placementKey)?.revision ?? 0,
     },
     member,
@@ -169,7 +169,7 @@ function recoveryReport(task: RecoveryTask): TaskReport {
   };
 }
 
-function stewardAt(client: ClusterClient): StewardCalls {
+function stewardAt(client: ClusterClient): CoordinatorCalls {
   return {
     heartbeat: (turn, nodeId, stats) => client.heartbeat(nodeId, stats, { stewardTurn: BigInt(turn) }),
     async reports(turn) {

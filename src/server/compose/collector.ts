@@ -10,7 +10,7 @@ import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
 import { Collector, type CollectorDeps } from '../../store/gc/collector.js';
-import { type KnownMetadataPlace, MetadataWitness } from '../../store/gc/known-metadata.js';
+import { type KnownMetadataStorage, MetadataRollbackGuard } from '../../store/gc/known-metadata.js';
 import type { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
@@ -27,17 +27,17 @@ export interface CollectorComposition {
   readonly retaining: RetainingStore;
   readonly kv: KvStore;
   /** As in `OpenedStores`. */
-  readonly knownMetadata: KnownMetadataPlace | undefined;
+  readonly knownMetadata: KnownMetadataStorage | undefined;
   /** Whether it falls to this server to look at all parts now and then. */
-  looksAtAll(): boolean;
+  scansAll(): boolean;
   readonly isSuspended: CollectorDeps['isSuspended'];
 }
 
 /** For a store that was handed in, and ends with the process. */
-const nowhere: KnownMetadataPlace = { read: async () => undefined, write: async () => {} };
+const nowhere: KnownMetadataStorage = { read: async () => undefined, write: async () => {} };
 
 /** Decides whether blobs may be deleted on the word of the metadata. */
-export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataWitness, 'verify' | 'refusal'>;
+export type MetadataGuard = CollectorDeps['witness'] & Pick<MetadataRollbackGuard, 'verify' | 'refusal'>;
 
 const notCollected = 'parts that nothing needs were not collected';
 
@@ -49,7 +49,7 @@ export async function composeMetadataGuard(
 ): Promise<MetadataGuard> {
   const { config, logger, kv } = deps;
   const place = deps.knownMetadata ?? (config.store === undefined ? knownMetadataFile(config.data) : nowhere);
-  const witness = new MetadataWitness({ kv, id: await ensureClusterId(kv, deps.random), place });
+  const witness = new MetadataRollbackGuard({ kv, id: await ensureClusterId(kv, deps.random), place });
   const tables = new CheckedTables({ clock: deps.clock, directories: () => metadataDirectories(config) });
   const refuseIncomplete = async (rest: () => Promise<void>) => {
     // A row that the disk has made unreadable needs nothing any more, and so its blobs would go.

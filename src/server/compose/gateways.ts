@@ -5,17 +5,17 @@ import { gatewayRoutes } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import type { ListedNotes, NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore, ListableKeyRecords } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
 import type { KvStore } from '../../meta/kv.js';
 import { LfsObjects } from '../../names/reference/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/reference/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
-import { dropStaleAlone, StaleNotes } from '../../names/reference/stale-key-records.js';
+import { dropStaleAlone, StaleKeyRecords } from '../../names/reference/stale-key-records.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import type { Copies } from './replication.js';
+import type { Replication } from './replication.js';
 
 /** The capability of a node whose GC keeps the parts that keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
@@ -28,9 +28,9 @@ export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retenti
   readonly kv: KvStore;
   readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
   /** This server's own, or those of its bucket. */
-  readonly own: LocalStore | { readonly notes: ListedNotes };
+  readonly own: LocalStore | { readonly keyRecords: ListableKeyRecords };
   /** Undefined where other servers keep nothing for this one. */
-  readonly copies: Pick<Copies, 'clusterNotes' | 'isReplicated'> | undefined;
+  readonly copies: Pick<Replication, 'clusterNotes' | 'isReplicated'> | undefined;
   /** As clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
@@ -57,29 +57,29 @@ export function refuseGateways({ gateways, store }: ServerConfig): void {
 /** What any thread can do for build tools. */
 export function gatewayReading({
   store,
-  notes,
+  keyRecords,
   durability,
   countLookup,
 }: Sha256StoreDeps & Pick<GatewayReading, 'countLookup'>): GatewayReading {
-  return { blobs: store, sha256: new Sha256Store({ store, notes, durability }), notes, countLookup };
+  return { blobs: store, sha256: new Sha256Store({ store, keyRecords, durability }), keyRecords, countLookup };
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
   const { config, random, own, copies, isShared, store, retention, clock, countLookup } = deps;
-  const now = () => (copies?.isReplicated ? copies.clusterNotes.replicated : own.notes);
-  const notes: NoteStore = {
+  const now = () => (copies?.isReplicated ? copies.clusterNotes.replicated : own.keyRecords);
+  const keyRecords: KeyRecordStore = {
     read: (keys) => now().read(keys),
     write: (some) => now().write(some),
     keep: (some) => now().keep(some),
     written: (key, signal) => now().written(key, signal),
   };
   // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
-  const valuesAreParts = () =>
+  const valuesAreCollectable = () =>
     config.cache === undefined && deps.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
   const gatewayDeps: GatewayDeps = {
-    ...gatewayReading({ store, notes, durability: config.durability, countLookup }),
-    references: new References({ notes, store, retention, isShared, clock, valuesAreParts }),
-    lfsObjects: new LfsObjects({ notes, store, retention, kv: deps.kv }),
+    ...gatewayReading({ store, keyRecords, durability: config.durability, countLookup }),
+    references: new References({ keyRecords, store, retention, isShared, clock, valuesAreCollectable }),
+    lfsObjects: new LfsObjects({ keyRecords, store, retention, kv: deps.kv }),
     random,
     isEncrypted: config.tls !== undefined,
   };
@@ -93,12 +93,12 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
 }
 
 function staleNotes(own: LocalStore, { copies, clock, logger }: Pick<GatewaysDeps, 'copies' | 'clock' | 'logger'>) {
-  return new StaleNotes({
-    ...{ notes: own.notes, clock, deletedCount: () => own.deletedCount },
+  return new StaleKeyRecords({
+    ...{ keyRecords: own.keyRecords, clock, deletedCount: () => own.deletedCount },
     dropStale: (found) =>
       copies?.isReplicated
         ? copies.clusterNotes.dropStale(found)
-        : dropStaleAlone(own.notes, (blob) => own.has(blob), found),
+        : dropStaleAlone(own.keyRecords, (blob) => own.has(blob), found),
     onFailed: (err) => logger.warn({ err }, 'keys of blobs that are gone were not removed'),
   });
 }

@@ -4,21 +4,21 @@
 import { setMaxListeners } from 'node:events';
 import type { Accounts } from '../../api/auth/accounts.js';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
-import { NodeGate } from '../../api/auth/node-tokens.js';
+import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { SignIn } from '../../api/auth/sign-in.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { RequestListener, RequestListeners } from '../../api/common/request-listener.js';
 import type { ServingState } from '../../api/common/serving-state.js';
-import { type HttpFace, httpFace } from '../../api/http/http-handler.js';
+import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { createCors } from '../../api/listener/cors.js';
-import { createFront } from '../../api/listener/dispatcher.js';
-import type { PortDeps } from '../../api/listener/protocol-listener.js';
-import { lmofFace } from '../../api/lmof/lmof-handler.js';
+import { createDispatcher } from '../../api/listener/dispatcher.js';
+import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
+import { lmofHandler } from '../../api/lmof/lmof-handler.js';
 import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
 import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
-import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import { admission } from '../../api/rpc/token-admission.js';
@@ -44,7 +44,7 @@ import type { Gateways } from './gateways.js';
 import type { FilesComposition } from './names.js';
 import { agentParts, composeNodeCalls } from './node-calls.js';
 import { readersElsewhere } from './remote-readers.js';
-import type { Copies } from './replication.js';
+import type { Replication } from './replication.js';
 import type { RetentionComposition } from './retention.js';
 import type { ScrubComposition } from './scrubber.js';
 import type { SharedNumbers, Sharing } from './share-with-worker.js';
@@ -66,7 +66,7 @@ export interface FacesDeps {
   readonly metadata: OpenedMetadata;
   readonly accounts: Accounts;
   readonly nodes: OpenedNodes;
-  readonly copies: Copies | undefined;
+  readonly copies: Replication | undefined;
   readonly scrub: ScrubComposition | undefined;
   readonly retention: RetentionComposition;
   readonly files: FilesComposition;
@@ -76,18 +76,18 @@ export interface FacesDeps {
 }
 
 export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
-  readonly http: HttpFace;
+  readonly http: HttpHandler;
   /** Ends calls that are still under way when a drain is over. */
   readonly shutdown: AbortController;
   /** Answers whatever comes in on one address. */
-  listenersFor(address: ListenAddress): RequestListeners & Pick<PortDeps, 'lmof' | 'budget' | 'http2'>;
+  listenersFor(address: ListenAddress): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
 export function composeFaces(deps: FacesDeps): Faces {
   const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, own, accounts, copies } = deps;
   const { closers } = deps;
   const { store, cluster, files, treeNames, apiRoutes } = deps.files;
-  const { gate } = accounts;
+  const { authorizer } = accounts;
 
   const shutdown = new AbortController();
   // Every call under way listens to this signal.
@@ -108,18 +108,18 @@ export function composeFaces(deps: FacesDeps): Faces {
   closers.add(() => ownOutboards.close());
   const outboards = copies === undefined ? ownOutboards : new Outboards(copies.store);
   closers.add(() => outboards.close());
-  const blobs = { store, outboards, keptUntil: keptUntil(clock, numbers.promises) };
+  const blobs = { store, outboards, keptUntil: keptUntil(clock, numbers.leases) };
 
-  const http = httpFace({
-    ...{ ...blobs, ...calls, treeNames, gate, clock, budget, random, logger, metrics, serving },
+  const http = httpHandler({
+    ...{ ...blobs, ...calls, treeNames, authorizer, clock, budget, random, logger, metrics, serving },
     apiRoutes: [...apiRoutes, ...(deps.gateways?.routes ?? [])],
   });
-  const lmof = lmofFace({
-    ...{ ...calls, files, cluster: cluster.cluster, gate, clock, logger },
+  const lmof = lmofHandler({
+    ...{ ...calls, files, cluster: cluster.cluster, authorizer, clock, logger },
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
   const rpcDeps: RpcDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
-  const lane = config.lane ? new Lane(rpcDeps) : undefined;
+  const lane = config.lane ? new FastPath(rpcDeps) : undefined;
   const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, fallback, lane);
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
@@ -127,7 +127,7 @@ export function composeFaces(deps: FacesDeps): Faces {
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
     ...{ config, clients: rpcDeps, store: copies?.own ?? own, outboards: ownOutboards, http },
-    admit: nodeAdmission(new NodeGate({ verify: verifyNode, keyTurn, clock })),
+    admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyTurn, clock })),
     agent: own instanceof LocalStore ? agentParts({ config, store: own, clock, copies, beginHold }) : undefined,
   });
 
@@ -139,8 +139,8 @@ export function composeFaces(deps: FacesDeps): Faces {
     admit: rpcDeps.admit,
     verifyNode,
     listenersFor: ({ face, host }) => ({
-      ...createFront({
-        ...{ guard: guardFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
+      ...createDispatcher({
+        ...{ originCheck: guardFor(host), cors, http, serving, servesHttp: face !== 'grpc' },
         ...(face === 'http' ? { rpc: undefined, lane: undefined, nodeCalls: undefined } : { rpc, lane, nodeCalls }),
       }),
       lmof: face === 'all' ? lmof : undefined,
@@ -161,8 +161,8 @@ function rpcPartsOf(deps: FacesDeps) {
   return {
     ...{ logger, clock, serving, kv, members, treeNames, numberedFiles, streams, tokens, tokenHolders, budget },
     ...{ advertise, recommendedConcurrency, negotiateConcurrency },
-    admit: admission({ gate: accounts.gate, tokens, tokenHolders, transportTokens }),
-    watchRevocation: accounts.gate.watch,
+    admit: admission({ authorizer: accounts.authorizer, tokens, tokenHolders, transportTokens }),
+    watchRevocation: accounts.authorizer.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
     retention: calls,

@@ -17,7 +17,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { BucketStore } from '../../store/bucket/bucket-store.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
-import { Promises } from '../../store/gc/leases.js';
+import { Leases } from '../../store/gc/leases.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { composeHealth, diskReporter } from '../health/compose-health.js';
@@ -31,7 +31,7 @@ import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeFaces, type Faces } from './handlers.js';
 import { composeFiles, type FilesComposition } from './names.js';
 import { composeCopies } from './replication.js';
-import { composeRetention, hasNotes, type RetentionComposition } from './retention.js';
+import { composeRetention, hasKeyRecords, type RetentionComposition } from './retention.js';
 import { composeScrubber } from './scrubber.js';
 import { newSharedNumbers, type Sharing } from './share-with-worker.js';
 
@@ -86,7 +86,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);
-  const numbers = newSharedNumbers(cache?.promises);
+  const numbers = newSharedNumbers(cache?.leases);
   // Steps before them ask these two, when all is put together or being closed.
   let retention: RetentionComposition | undefined;
   let files: FilesComposition | undefined;
@@ -123,9 +123,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
     config.meta === 'level' || !(own instanceof LocalStore)
       ? undefined
       : await composeCopies({
-          ...{ ...common, kv, store: own, notes: own.notes, opened: nodes, members, findHeld },
-          promises: cache && new Promises(cache.promises),
-          sweepsCount: numbers.sweeps,
+          ...{ ...common, kv, store: own, keyRecords: own.keyRecords, opened: nodes, members, findHeld },
+          leases: cache && new Leases(cache.leases),
+          pendingDeletesCount: numbers.sweeps,
           onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
         });
   closers.add(() => copies?.close());
@@ -156,9 +156,9 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
 
   // Which blobs stay.
   const isReplicated = () => (bucket !== undefined && config.meta !== 'level') || copies?.isReplicated === true;
-  const looksAtAll = () => !isReplicated() || files?.cluster.member.turn !== undefined;
+  const scansAll = () => !isReplicated() || files?.cluster.member.turn !== undefined;
   retention = await composeRetention({
-    ...{ ...common, background, kv, knownMetadata, own, nodes, copies, cache, numbers, closers, looksAtAll, monitor },
+    ...{ ...common, background, kv, knownMetadata, own, nodes, copies, cache, numbers, closers, scansAll, monitor },
   });
   const { retaining, isShared } = retention;
 
@@ -177,7 +177,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const { store, cluster, streams } = files;
 
   // What clients and other nodes talk to.
-  const gateways = hasNotes(own)
+  const gateways = hasKeyRecords(own)
     ? composeGateways({
         ...{ ...common, own, copies, store, kv, nodes: nodes.nodes, retention: retaining, isShared },
         countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
@@ -212,7 +212,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
       own instanceof LocalStore
         ? {
             ...{ store: own, retaining, numbers, maintenance: cluster.cluster, files: files.files },
-            ...{ gate: accounts.gate, admit, verifyNode, copies: sharedCopies },
+            ...{ authorizer: accounts.authorizer, admit, verifyNode, copies: sharedCopies },
           }
         : undefined,
     async join(url) {

@@ -41,7 +41,7 @@ import { version } from '../version.js';
 import { readPageDocument, readPageFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import { nodeStats } from './node-stats.js';
-import type { Copies } from './replication.js';
+import type { Replication } from './replication.js';
 
 export interface FilesDeps {
   readonly config: Pick<
@@ -59,7 +59,7 @@ export interface FilesDeps {
   /** This node's own store. */
   readonly own: Pick<BlobStore, 'usage'>;
   /** Undefined where the metadata is not shared. */
-  readonly copies: Pick<Copies, 'rebalancing' | 'keepers' | 'mend' | 'locate'> | undefined;
+  readonly copies: Pick<Replication, 'rebalancing' | 'keepers' | 'mend' | 'locate'> | undefined;
   /** Fails while what is new is not taken. */
   refuseWrites(): void;
   /** Connections of clients, of all threads. */
@@ -107,7 +107,7 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
   const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
   const files = new FileService(fileDeps);
   const freeBytes = async () => {
-    if (config.bucket !== undefined) return limits.bucketRoomBytes;
+    if (config.bucket !== undefined) return limits.bucketCapacityBytes;
     return config.store === undefined ? (await diskSpaceOf(config.data)).freeBytes : freemem();
   };
   const streams = new LiveStreams({

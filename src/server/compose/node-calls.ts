@@ -1,10 +1,10 @@
 // Puts together what answers the other nodes of the cluster: the services and the lane that clients use, over this node's own
 // store alone, and AgentService.
 
-import type { HttpFace } from '../../api/http/http-handler.js';
+import type { HttpHandler } from '../../api/http/http-handler.js';
 import type { NodeCalls } from '../../api/listener/dispatcher.js';
 import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
-import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -13,10 +13,10 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { ServerConfig } from '../config/config.js';
 import { version } from '../version.js';
 
-interface OwnStoreDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
+interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHold'> {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data'>;
   /** Undefined for a node by itself. */
-  readonly copies: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> | undefined;
+  readonly copies: Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> | undefined;
 }
 
 export interface NodeCallsDeps {
@@ -28,10 +28,10 @@ export interface NodeCallsDeps {
   readonly outboards: RpcDeps['outboards'];
   readonly admit: RpcDeps['admit'];
   readonly agent: AgentDeps | undefined;
-  readonly http: Pick<HttpFace, 'refuse'>;
+  readonly http: Pick<HttpHandler, 'refuse'>;
 }
 
-export function agentParts({ config, store, clock, beginHold, copies }: OwnStoreDeps): AgentDeps {
+export function agentParts({ config, store, clock, beginHold, copies }: LocalReplicaDeps): AgentDeps {
   const known = () => {
     if (copies === undefined) throw new CairnError('failed_precondition', 'this node keeps no copies for others');
     return copies;
@@ -43,7 +43,7 @@ export function agentParts({ config, store, clock, beginHold, copies }: OwnStore
     writesSettled: async (...which) => copies?.writesSettled(...which),
     take: async (...blob) => known().take(...blob),
     swept: () => known().swept(),
-    notes: () => known().notes(),
+    keyRecords: () => known().keyRecords(),
   };
 }
 
@@ -65,7 +65,7 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     readersElsewhere: undefined,
     completeTrees: undefined,
   };
-  const lane = config.lane ? new Lane(rpcDeps) : undefined;
+  const lane = config.lane ? new FastPath(rpcDeps) : undefined;
   const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
   return { lane, handler: rpcHandler(rpcDeps, (request, response) => http.refuse(request, response, notFound), lane) };
 }

@@ -21,7 +21,7 @@ export function readersElsewhere({ opened, nodeId, clock, random }: ReadersElsew
     const others = opened.nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     if (others.length === 0) return 0;
     const late = new AbortController();
-    const cancel = clock.after(limits.readersAskedMillisecondsMax, () => late.abort());
+    const cancel = clock.after(limits.readersQueryMillisecondsMax, () => late.abort());
     const counts = others.map(async ({ url }) => {
       const streams = new StreamClient({ transport: transportOver(opened.peers.transportTo(url)), clock, random });
       return (await streams.status(key, { signal: late.signal })).readers;

@@ -2,13 +2,13 @@
 // lie, a node that has some goes on by itself; a node without any takes none.
 
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
-import { Places } from '../../base/async/semaphore.js';
+import { Semaphore } from '../../base/async/semaphore.js';
 import { untilTrue } from '../../base/async/until-true.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { OwnNotes } from '../../base/key-record-store.js';
+import type { LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
@@ -22,31 +22,31 @@ import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { ReferencedBlobs } from '../../names/reference/referenced-blobs.js';
-import { clientNodes, sweepsParts } from '../../store/replicated/delete/client-nodes.js';
-import { holdersOf, Sweeps } from '../../store/replicated/delete/two-phase-delete.js';
+import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/delete/client-nodes.js';
+import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-phase-delete.js';
 import { cacheCapabilities, refuseOtherTerms } from '../../store/replicated/placement/cache-settings.js';
 import { dataNodes, holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { countMoves } from '../../store/replicated/placement/partition-moves.js';
-import { groupOf, placementKey } from '../../store/replicated/placement/placement.js';
-import { PlacementKeeper, type PlacementState } from '../../store/replicated/placement/placement-controller.js';
-import { needsRepair, type PlacementAims } from '../../store/replicated/placement/placement-target.js';
-import { BehindRows } from '../../store/replicated/placement/stale-marks.js';
+import { partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
+import { PlacementController, type PlacementState } from '../../store/replicated/placement/placement-controller.js';
+import { needsRepair, type PlacementTarget } from '../../store/replicated/placement/placement-target.js';
+import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 import { NodeStores } from '../../store/replicated/quorum/node-stores.js';
-import { currentCopiesMin } from '../../store/replicated/quorum/replica-set.js';
+import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
 import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
-import { UseTellingStore } from '../../store/replicated/read-reporting-store.js';
-import { fillGroup, type MoveDeps } from '../../store/replicated/repair/backfill.js';
-import { type DamagedCopies, repairDamage } from '../../store/replicated/repair/damage-repair.js';
-import { Pace } from '../../store/replicated/repair/rate-limiter.js';
-import { Mover } from '../../store/replicated/repair/rebalancer.js';
-import { mendCopies } from '../../store/replicated/repair/repair-blob.js';
-import { RebalancingCopies } from '../../store/replicated/repair/replica-rebalancing.js';
-import type { SweptNode } from '../../store/replicated/replica/delete-participant.js';
-import { type KeptPromises, OwnStore } from '../../store/replicated/replica/local-replica.js';
+import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
+import { backfillPartition, type MoveDeps } from '../../store/replicated/repair/backfill.js';
+import { type DamagedReplicas, repairDamage } from '../../store/replicated/repair/damage-repair.js';
+import { RateLimiter } from '../../store/replicated/repair/rate-limiter.js';
+import { Rebalancer } from '../../store/replicated/repair/rebalancer.js';
+import { repairBlob } from '../../store/replicated/repair/repair-blob.js';
+import { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
+import type { DeleteParticipant } from '../../store/replicated/replica/delete-participant.js';
+import { LocalReplica, type StoredLeases } from '../../store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
-import { LoneStore } from '../../store/replicated/unreplicated-store.js';
+import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import type { OwnNode } from './cluster.js';
@@ -59,27 +59,27 @@ export interface CopiesDeps {
   readonly random: Random;
   readonly kv: KvStore;
   /** This node's. */
-  readonly store: BlobStore & DamagedCopies;
-  readonly notes: OwnNotes;
+  readonly store: BlobStore & DamagedReplicas;
+  readonly keyRecords: LocalKeyRecordStore;
   /** What this node has promised about its blobs, if it is a cache. */
-  readonly promises: KeptPromises | undefined;
-  readonly sweepsCount: Int32Array;
+  readonly leases: StoredLeases | undefined;
+  readonly pendingDeletesCount: Int32Array;
   readonly opened: OwnNode;
   /** Of the Raft group that has the metadata, if one does. */
-  readonly members: Pick<Members, 'list' | 'requireCopies'> | undefined;
+  readonly members: Pick<Members, 'list' | 'requireReplicas'> | undefined;
   /** Called once, when blobs are no longer this node's alone. */
   readonly onReplicated: () => void;
   /** Those of the parts that clients of this node hold, or that work under way on it needs. */
   findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
-export interface Copies extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'notes' | 'take'> {
+export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swept' | 'keyRecords' | 'take'> {
   readonly mend: NonNullable<RecoveryDeps['mend']>;
   locate(blobs: readonly BlobHash[]): Promise<LocatedReplica[][]>;
   readonly rebalancing: Rebalancing;
-  readonly keepers: Pick<Cluster, 'copyCount' | 'keepersOf'>;
+  readonly keepers: Pick<Cluster, 'copyCount' | 'replicasOf'>;
   /** This node's store, as all nodes use it. */
-  readonly own: OwnStore;
+  readonly own: LocalReplica;
   /** Registers another thread's `ReplicatedStore.settled`, until `gone` aborts. */
   addWriter(settled: ReplicatedStore['settled'], gone: AbortSignal): void;
   /** As `ReplicatedStore.spread`. */
@@ -96,7 +96,7 @@ export interface Copies extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swep
   readonly map: FollowedMap;
   /** Has a hold that a client has begun here count wherever it asks for parts, until the returned function is called. */
   shareHold(): Promise<() => void>;
-  readonly sweeps: Sweeps;
+  readonly sweeps: TwoPhaseDeletes;
   /** What this node says of itself when it joins. */
   readonly capabilities: readonly string[];
   /** To be called when this node has joined. Resolves when it is decided where blobs lie, or that takes too long. */
@@ -105,21 +105,21 @@ export interface Copies extends Pick<AgentDeps, 'fill' | 'writesSettled' | 'swep
   close(): Promise<void>;
 }
 
-export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
+export async function composeCopies(deps: CopiesDeps): Promise<Replication> {
   const { config, logger, clock, random, kv, opened, onReplicated } = deps;
   const { rows, nodes, peers, generation } = opened;
   const self = config.nodeId;
   const map = new FollowedMap({ self, rows, nodes });
-  const own = new OwnStore({
-    ...{ store: deps.store, map, clock, promises: deps.promises, sweepsCount: deps.sweepsCount },
-    onSweepLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+  const own = new LocalReplica({
+    ...{ store: deps.store, map, clock, leases: deps.leases, pendingDeletesCount: deps.pendingDeletesCount },
+    onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
   });
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
-  const behind = new BehindRows({ kv, map, clock });
+  const behind = new StaleMarks({ kv, map, clock });
   const tombstones = new Tombstones({ kv, map, random });
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
-  const clients = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
+  const clients = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
   const agentOf = (nodeId: string) => {
     const node = nodes.find(nodeId);
@@ -127,14 +127,14 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     return agentAt(node.url);
   };
   const clusterNotes = composeNotes({
-    ...{ notes: deps.notes, map, behind, blobs: replicated, clock, nodeOf: agentOf },
+    ...{ keyRecords: deps.keyRecords, map, behind, blobs: replicated, clock, nodeOf: agentOf },
   });
-  const swept: SweptNode = {
+  const swept: DeleteParticipant = {
     condemn: (...sweep) => own.condemn(...sweep),
     endSweep: (...sweep) => own.endSweep(...sweep),
     findHeld: (some) => deps.findHeld(some),
   };
-  const sweeps = new Sweeps({
+  const sweeps = new TwoPhaseDeletes({
     ...{ map, behind, tombstones, clock, random, changes: replicated.changes },
     async clientNodes() {
       const members = (await deps.members?.list()) ?? [];
@@ -146,7 +146,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     nodeOf: (nodeId) => (nodeId === self ? swept : agentOf(nodeId)),
   });
   /** Undefined while there is nowhere to go. */
-  const aims = (): PlacementAims | undefined => {
+  const aims = (): PlacementTarget | undefined => {
     const settings = settingsIn(rows);
     const candidates = dataNodes(nodes.list(), clock.now());
     if (settings === undefined || !candidates.some(({ use }) => use === 'open')) return undefined;
@@ -154,10 +154,10 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
       nodes: candidates,
       copies: settings.replicas,
       isBehind: (nodeId, group) => map.isBehind(nodeId, group),
-      fillsPerNodeMax: limits.groupsJoinedAtOnceCountMax,
+      fillsPerNodeMax: limits.backfillsAssignedCountMax,
     };
   };
-  const rebalancing = new RebalancingCopies({
+  const rebalancing = new ReplicaRebalancing({
     ...{ kv, rows, clock },
     countMoves() {
       const wanted = aims();
@@ -171,7 +171,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     },
     blobsPerGroup: async () => (await replicated.usage()).blobs / map.placement.groups.length,
   });
-  const pace = new Pace(clock, () => {
+  const pace = new RateLimiter(clock, () => {
     const rate = rebalancing.bytesPerSecond;
     const wanted = rate === undefined ? undefined : aims();
     // A node that makes up for a lost replica may have to finish its other moves first, so none is throttled then.
@@ -196,9 +196,9 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     (settingsIn(rows) === undefined || (await deps.store.list({ limit: 1 })).length > 0);
   const moveDeps: MoveDeps = {
     ...{ map, nodes: stores, own, behind, tombstones, clock, random, replicated, hasOldBlobs },
-    notes: clusterNotes.groups,
+    keyRecords: clusterNotes.groups,
     pace: (...bytes) => pace.take(...bytes),
-    places: new Places(limits.copiesAtOnceCountMax),
+    places: new Semaphore(limits.copiesConcurrencyMax),
     readMany: (nodeId, digests) => stores.ask(nodeId, () => peers.storeOf(nodeId).readMany(digests)),
     isExpected: (nodeId) =>
       dataNodes(nodes.list(), clock.now()).some((node) => node.nodeId === nodeId && node.use !== 'lost'),
@@ -212,7 +212,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
       ]);
     },
   };
-  const mover = new Mover({
+  const mover = new Rebalancer({
     ...moveDeps,
     kv,
     needsComparison: generation?.needsComparison ?? false,
@@ -228,7 +228,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
   };
   const stopLooking = map.onChange(look);
   look();
-  const alone = new LoneStore({ store: deps.store, isReplicated: () => isReplicated, others: replicated });
+  const alone = new UnreplicatedStore({ store: deps.store, isReplicated: () => isReplicated, others: replicated });
   const now = () => (isReplicated ? clients : alone);
 
   let sharedHoldsCount = 0;
@@ -237,12 +237,12 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
   const awaitsFounders = () =>
     rows.get(placementKey) === undefined &&
     nodes.list().length < config.raft.founders.length &&
-    clock.monotonic() - openedAt < limits.foundersMillisecondsMax;
+    clock.monotonic() - openedAt < limits.bootstrapMillisecondsMax;
 
   const stopping = new AbortController();
   let repairing: Promise<void> | undefined;
 
-  let keeper: PlacementKeeper | undefined;
+  let keeper: PlacementController | undefined;
   const stateFor = (turn: number | undefined): PlacementState | undefined => {
     const wanted = aims();
     if (turn === undefined || wanted === undefined || !map.isCurrent || awaitsFounders()) return undefined;
@@ -257,8 +257,8 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     rebalancing,
     locate: (blobs) => locateReplicas({ map, nodes: stores, clock }, blobs),
     keepers: {
-      copyCount: () => (isReplicated ? currentCopiesMin(map) : 1),
-      keepersOf: (blob) => (isReplicated ? map.placement.groups[groupOf(map.placement, blob)]!.replicas : [self]),
+      copyCount: () => (isReplicated ? currentReplicasMin(map) : 1),
+      replicasOf: (blob) => (isReplicated ? map.placement.groups[partitionOf(map.placement, blob)]!.replicas : [self]),
     },
     own,
     map,
@@ -293,7 +293,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
       };
     },
     clusterNotes,
-    notes: () => clusterNotes.own,
+    keyRecords: () => clusterNotes.own,
     referenced: {
       // Where nobody writes references, no deletion waits for other nodes, or fails with them.
       find: (blobs) =>
@@ -303,7 +303,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     swept: () => swept,
     take: (...blob) => own.write(...blob),
     capabilities: [
-      sweepsParts,
+      supportsTwoPhaseDelete,
       writesTombstones,
       ...(isHolder ? [holdsBlobs] : []),
       ...cacheCapabilities(config.cache?.keepSeconds),
@@ -312,7 +312,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
       if (!map.placement.groups[group]?.replicas.includes(self)) {
         throw new CairnError('failed_precondition', `this node keeps no copies of group ${group}`);
       }
-      for await (const progress of fillGroup(moveDeps, group, signal)) onProgress(progress);
+      for await (const progress of backfillPartition(moveDeps, group, signal)) onProgress(progress);
     },
     writesSettled,
     addWriter(settled, gone) {
@@ -321,15 +321,15 @@ export async function composeCopies(deps: CopiesDeps): Promise<Copies> {
     },
     spread: (...written) => replicated.spread(...written),
     async mend(chunk, signal) {
-      if (isReplicated) return mendCopies(moveDeps, chunk, signal);
+      if (isReplicated) return repairBlob(moveDeps, chunk, signal);
       return { isWhole: await isWholeIn(deps.store, chunk, signal), mendedCopies: 0 };
     },
     async start(member) {
-      keeper = new PlacementKeeper({
+      keeper = new PlacementController({
         ...{ kv, clock },
         state: () => stateFor(member.turn),
         compare: () => member.compare(),
-        beginsPlacing: async () => deps.members?.requireCopies(),
+        beginsPlacing: async () => deps.members?.requireReplicas(),
         onFailed: (err) => logger.warn({ err }, 'it could not be changed where blobs lie: trying again'),
       });
       map.onChange(() => {

@@ -2,7 +2,7 @@
 // needs. A cache also lets go of the blobs that were used least lately.
 
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
-import { GatheringStore } from '../../base/batching-store.js';
+import { BatchingStore } from '../../base/batching-store.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -12,10 +12,10 @@ import { ReferencedBlobs, withReferences } from '../../names/reference/reference
 import { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
 import { BucketStore } from '../../store/bucket/bucket-store.js';
 import { LocalStore } from '../../store/cas/local-store.js';
-import { PartHolds } from '../../store/gc/holds.js';
-import { NeededBlobs } from '../../store/gc/reachability.js';
+import { Holds } from '../../store/gc/holds.js';
+import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
-import type { Need } from '../../store/gc/root.js';
+import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
 import { dataKinds } from '../data-kinds.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -24,16 +24,16 @@ import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 import { type Cache, type CacheDeps, evictedBucket, promising } from '../open/open-cache.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './collector.js';
-import type { Copies } from './replication.js';
+import type { Replication } from './replication.js';
 import type { SharedNumbers } from './share-with-worker.js';
 
 export interface RetentionDeps
   extends CacheDeps,
-    Pick<CollectorComposition, 'background' | 'kv' | 'knownMetadata' | 'looksAtAll'> {
+    Pick<CollectorComposition, 'background' | 'kv' | 'knownMetadata' | 'scansAll'> {
   /** This server's own, or that of its bucket. */
   readonly own: BlobStore;
   /** Undefined where other servers keep nothing for this one. */
-  readonly copies: Copies | undefined;
+  readonly copies: Replication | undefined;
   readonly nodes: Pick<OpenedNodes, 'rows'>;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
@@ -45,7 +45,7 @@ export interface RetentionDeps
 export interface RetentionComposition {
   /** The blobs as clients see them: those that something needs are not deleted. */
   readonly retaining: RetainingStore;
-  readonly holds: PartHolds;
+  readonly holds: Holds;
   /** Whether other servers delete blobs of this store, too. */
   isShared(): boolean;
   /** What RetentionService works on. */
@@ -56,19 +56,19 @@ const unclassifiedAdvice =
   'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and stay until `cairn gc --evict-unclassified`';
 
 /** Whether there are notes beside the blobs. A store that the caller has handed in has none. */
-export function hasNotes(store: BlobStore): store is LocalStore | BucketStore {
+export function hasKeyRecords(store: BlobStore): store is LocalStore | BucketStore {
   return store instanceof LocalStore || store instanceof BucketStore;
 }
 
 export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
   const { kv, clock, own, copies, cache, numbers, closers } = deps;
-  const blobs = copies?.store ?? new GatheringStore(own);
+  const blobs = copies?.store ?? new BatchingStore(own);
   const kinds = dataKinds.roots({ store: blobs, kv });
-  const byMetadata = new NeededBlobs({ kv, clock, kinds });
+  const byMetadata = new Reachability({ kv, clock, kinds });
   // A restore of etcd, also under running servers, interrupts the watch of these rows.
   const { rows } = deps.nodes;
   if (deps.config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
-  const referenced = copies?.referenced ?? (hasNotes(own) ? new ReferencedBlobs(own.notes) : undefined);
+  const referenced = copies?.referenced ?? (hasKeyRecords(own) ? new ReferencedBlobs(own.keyRecords) : undefined);
   const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
   // Also a node without gateways must not collect the values of keys on other nodes.
   const findReferenced = async (some: readonly BlobHash[]) => {
@@ -88,29 +88,29 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     return guard.refusal;
   };
   deps.monitor.add(metadataTrustCheck(distrust));
-  const letGo = (need: Need) => collector.letGo(need);
-  const holds = new PartHolds(numbers.holds, letGo);
+  const release = (need: Referrer) => collector.release(need);
+  const holds = new Holds(numbers.holds, release);
   const retaining = new RetainingStore({
     ...{ store: promising(blobs, numbers), needed, findReferenced, holds, clock, kv, shared },
-    onLetGo: letGo,
+    onReleased: release,
     distrust,
   });
   const listNotes: RetentionCalls['listNotes'] = async (after, limit) => {
     if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
-    return hasNotes(own) && own.notes.count > 0 ? own.notes.list(after, limit) : [];
+    return hasKeyRecords(own) && own.keyRecords.count > 0 ? own.keyRecords.list(after, limit) : [];
   };
-  const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.promises.seconds ?? 0 });
-  const whatNeeds = async (blob: BlobHash) => {
-    const root = await retaining.whatNeeds(blob);
+  const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
+  const referrersOf = async (blob: BlobHash) => {
+    const root = await retaining.referrersOf(blob);
     if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
     return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
   };
   // What the last process has promised is known before anything is collected.
-  if (cache !== undefined && hasNotes(own)) {
+  if (cache !== undefined && hasKeyRecords(own)) {
     await cache.start({
       ...{ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining },
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
-      evictParts: async (some) =>
+      evictCollectable: async (some) =>
         some.length === 0 ? [] : retaining.sweep(await findReferenced(some), { evicts: true }),
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
@@ -129,10 +129,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
       collector,
       pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
       usage: new UsageMeter({ kv, store: blobs, kinds }),
-      ...{ whatNeeds, listNotes, unclassified },
-      async writeNotes(notes) {
-        if (!hasNotes(own)) throw new CairnError('failed_precondition', 'the store of this server keeps no notes');
-        await mergeNotes(copies?.isReplicated ? copies.clusterNotes.replicated : own.notes, notes);
+      ...{ referrersOf, listNotes, unclassified },
+      async writeNotes(keyRecords) {
+        if (!hasKeyRecords(own)) throw new CairnError('failed_precondition', 'the store of this server keeps no notes');
+        await mergeNotes(copies?.isReplicated ? copies.clusterNotes.replicated : own.keyRecords, keyRecords);
       },
       checkMetadata: () => guard.verify(),
       async beginHold(ofAll) {

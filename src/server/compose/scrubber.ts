@@ -30,7 +30,7 @@ export async function composeScrubber(deps: {
   if (!(store instanceof LocalStore)) return undefined;
   const scrubber = await Scrubber.open({
     store,
-    checkNotes: (firstByte) => store.notes.check(firstByte),
+    checkKeyRecords: (firstByte) => store.keyRecords.check(firstByte),
     clock,
     background,
     place: scrubFile(nodeFileSystem, config.data),

@@ -1,8 +1,8 @@
 // What the thread that owns the store and the metadata gives to workers, and what it answers them.
 
-import type { Gate } from '../../api/auth/authorizer.js';
+import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
-import type { Need, Principal } from '../../api/auth/principal.js';
+import type { Permission, Principal } from '../../api/auth/principal.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { reclaimShare } from '../../base/async/byte-budget.js';
@@ -10,15 +10,15 @@ import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import type { SharedChange, SharedDeps, StoreOwner } from '../../store/cas/main-thread-store.js';
+import type { MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
-import type { SharedPromises } from '../../store/gc/leases.js';
+import type { SharedLeases } from '../../store/gc/leases.js';
 import type { Handlers } from '../threads/channel.js';
 import { fileHandlers, type SharedFiles } from '../threads/file-proxy.js';
 import { kvHandlers } from '../threads/kv-proxy.js';
 import { ownStoreHandlers } from '../threads/local-replica-proxy.js';
 import { storeHandlers } from '../threads/store-proxy.js';
-import type { Copies } from './replication.js';
+import type { Replication } from './replication.js';
 
 /** Numbers that all threads share, each in shared memory of its own. */
 export interface SharedNumbers {
@@ -32,10 +32,10 @@ export interface SharedNumbers {
   readonly keyTurn: Int32Array;
   /** 1 where other nodes have copies of the blobs. */
   readonly isReplicated: Int32Array;
-  /** How many sweeps of this node's blobs are under way: see `CondemnedBlobs`. */
+  /** How many sweeps of this node's blobs are under way: see `PreparedDelete`. */
   readonly sweeps: Int32Array;
   /** Undefined where blobs stay until they are deleted. */
-  readonly promises: SharedPromises | undefined;
+  readonly leases: SharedLeases | undefined;
   readonly holds: SharedHolds;
 }
 
@@ -44,10 +44,10 @@ export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes'>;
 
 const number = () => new Int32Array(new SharedArrayBuffer(4));
 
-export function newSharedNumbers(promises?: SharedPromises): SharedNumbers {
+export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
     ...{ budgetBytes: number(), messageBytes: number(), accountsExist: number(), keyTurn: number() },
-    ...{ isReplicated: number(), sweeps: number(), promises, holds: shareHolds() },
+    ...{ isReplicated: number(), sweeps: number(), leases, holds: shareHolds() },
   };
 }
 
@@ -58,7 +58,7 @@ export interface Sharing {
   readonly numbers: SharedNumbers;
   readonly maintenance: Pick<Cluster, 'refuseWrites'>;
   readonly files: SharedFiles;
-  readonly gate: Gate;
+  readonly authorizer: Authorizer;
   readonly admit: Admission;
   /** As `NodeGateParts.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
@@ -67,7 +67,7 @@ export interface Sharing {
 }
 
 /** What workers need to use the blobs of other nodes, too. */
-export interface SharedCopies extends Pick<Copies, 'own' | 'addWriter' | 'spread'> {
+export interface SharedCopies extends Pick<Replication, 'own' | 'addWriter' | 'spread'> {
   readonly kv: KvStore;
   /** The token that this node presents to others. */
   nodeToken(): Promise<string>;
@@ -129,8 +129,9 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
       verifyNode: (token: string) => sharing.verifyNode(token),
       ...(sharing.copies && copiesHandlers(sharing.copies, gone.signal)),
       ...fileHandlers(sharing.files),
-      pass: ({ caller, need }: { caller: Caller; need: Need }) => sharing.gate.admit(caller, need),
-      readmit: ({ principal, need }: { principal: Principal; need: Need }) => sharing.gate.readmit(principal, need),
+      pass: ({ caller, need }: { caller: Caller; need: Permission }) => sharing.authorizer.admit(caller, need),
+      readmit: ({ principal, need }: { principal: Principal; need: Permission }) =>
+        sharing.authorizer.readmit(principal, need),
       sessionEnded: (id: number) => void sessions.delete(id),
     },
   };
@@ -140,13 +141,13 @@ function copiesHandlers({ own, kv, nodeToken, spread }: SharedCopies, gone: Abor
   return {
     ...{ ...ownStoreHandlers(own, gone), ...kvHandlers(kv, gone) },
     nodeToken: () => nodeToken(),
-    spread: ({ written, part }: { written: WriteResult; part: true | undefined }, signal: AbortSignal) =>
-      spread(written, { part, signal }),
+    spread: ({ written, collectable }: { written: WriteResult; collectable: true | undefined }, signal: AbortSignal) =>
+      spread(written, { collectable, signal }),
   };
 }
 
 /** Refuses new blobs from the worker while the node is in maintenance, as `MaintenanceStore` does. */
-function inMaintenance(owner: StoreOwner, maintenance: Sharing['maintenance']): StoreOwner {
+function inMaintenance(owner: MainThreadStore, maintenance: Sharing['maintenance']): MainThreadStore {
   const unlessRefused = async <T>(commit: () => Promise<T>): Promise<T> => {
     maintenance.refuseWrites();
     const committed = await commit();

@@ -9,10 +9,10 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import { MaintenanceStore } from '../../cluster/maintenance-store.js';
 import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
-import { BehindRows } from '../../store/replicated/placement/stale-marks.js';
+import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 import { NodeStores } from '../../store/replicated/quorum/node-stores.js';
 import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
-import { UseTellingStore } from '../../store/replicated/read-reporting-store.js';
+import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import type { ServerConfig } from '../config/config.js';
 import { type FollowNodesDeps, followNodes } from '../open/follow-nodes.js';
@@ -51,11 +51,11 @@ export async function openWorkerCopies(deps: WorkerCopiesDeps): Promise<WorkerCo
   const { rows, nodes, peers } = opened;
   const map = new FollowedMap({ self, rows, nodes });
   const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
-  const behind = new BehindRows({ kv, map, clock });
+  const behind = new StaleMarks({ kv, map, clock });
   const tombstones = new Tombstones({ kv, map, random });
   const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
   const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
-  const read = config.cache === undefined ? replicated : new UseTellingStore(replicated, clock);
+  const read = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
   return {
     store: new MaintenanceStore(new ClientsStore(read, deleter), { refuseWrites: () => nodes.refuseWritesOfAll() }),
     settled: (...which) => replicated.settled(...which),

@@ -3,23 +3,29 @@
 
 import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
-import type { Gate } from '../../api/auth/authorizer.js';
-import { NodeGate } from '../../api/auth/node-tokens.js';
+import type { Authorizer } from '../../api/auth/authorizer.js';
+import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { everybody, type Principal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
-import { type HttpFace, httpFace } from '../../api/http/http-handler.js';
+import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
 import { fileUploadRoute, isShortForm } from '../../api/http/v1/file-upload-route.js';
 import { createCors } from '../../api/listener/cors.js';
-import { createEntrance, isForNodes, type LaneChoice, laneStreams, plainGets } from '../../api/listener/dispatcher.js';
-import type { PortDeps } from '../../api/listener/protocol-listener.js';
+import {
+  createEntrance,
+  type FastPathChoice,
+  fastPathStreams,
+  isForNodes,
+  plainGets,
+} from '../../api/listener/dispatcher.js';
+import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
-import type { Admission, LaneDeps } from '../../api/rpc/call/rpc-deps.js';
-import { Lane } from '../../api/rpc/fast-path/fast-path.js';
+import type { Admission, FastPathDeps } from '../../api/rpc/call/rpc-deps.js';
+import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -31,7 +37,7 @@ import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
-import { LoneStore } from '../../store/replicated/unreplicated-store.js';
+import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
@@ -96,13 +102,13 @@ export interface WorkerComposition {
   listenersFor(
     address: ListenAddress,
     forwarder: Forwarder,
-  ): RequestListeners & Pick<PortDeps, 'lmof' | 'budget' | 'http2'>;
+  ): RequestListeners & Pick<ProtocolListenerDeps, 'lmof' | 'budget' | 'http2'>;
 }
 
 /** What answers clients. */
 interface Answerers {
-  readonly lane: Lane;
-  readonly http: HttpFace;
+  readonly lane: FastPath;
+  readonly http: HttpHandler;
 }
 
 export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
@@ -127,7 +133,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     if (hasAccounts()) await owner.ask('readmit', { principal, need });
   };
   const revocations = new RevocationWatch(clock, readmit);
-  const gate: Gate = {
+  const authorizer: Authorizer = {
     readmit,
     watch: (principal, need, end) => revocations.watch(principal, need, end),
     isOpen: () => !hasAccounts(),
@@ -135,7 +141,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   };
   const laneDeps = {
     ...{ clock, budget, logger, serving, nextCallId, onCall },
-    keptUntil: keptUntil(clock, numbers.promises),
+    keptUntil: keptUntil(clock, numbers.leases),
     admit: ownersAdmission(owner, hasAccounts, config.transportTokens),
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
@@ -147,43 +153,43 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const answerersOver = (
     store: BlobStore,
     outboards: Outboards,
-    remoteExecution?: LaneDeps['remoteExecution'],
+    remoteExecution?: FastPathDeps['remoteExecution'],
   ): Answerers => {
     const over = { ...laneDeps, store, outboards };
     const files = linkedFiles(owner, { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
-      lane: new Lane({ ...over, remoteExecution, watchRevocation: gate.watch }),
-      http: httpFace({ ...over, gate, anonymous, random, metrics, apiRoutes }),
+      lane: new FastPath({ ...over, remoteExecution, watchRevocation: authorizer.watch }),
+      http: httpHandler({ ...over, authorizer, anonymous, random, metrics, apiRoutes }),
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
   const store = observed(
-    new LoneStore({
+    new UnreplicatedStore({
       ...{ store: deps.store, isReplicated },
       others: {
-        spread: (written, { part, signal } = {}) => owner.ask('spread', { written, part }, signal),
+        spread: (written, { collectable, signal } = {}) => owner.ask('spread', { written, collectable }, signal),
         delete: (...blobs) => deps.store.delete(...blobs),
       },
     }),
   );
   const remoteExecution = config.gateways.includes('bazel')
     ? gatewayReading({
-        ...{ store, notes: deps.store.notes, durability: config.durability },
+        ...{ store, keyRecords: deps.store.keyRecords, durability: config.durability },
         countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
       })
     : undefined;
   const alone = answerersOver(store, outboards, remoteExecution);
   const { http } = alone;
   let together: Answerers | undefined;
-  const nodeGate = new NodeGate({
+  const nodeAuthorizer = new NodeAuthorizer({
     verify: (token) => owner.ask('verifyNode', token),
     keyTurn: () => Atomics.load(numbers.keyTurn, 0),
     clock,
   });
-  const nodeLane = new Lane({
+  const nodeLane = new FastPath({
     ...{ ...laneDeps, outboards, store: deps.own },
-    ...{ keptUntil: undefined, admit: nodeAdmission(nodeGate) },
+    ...{ keptUntil: undefined, admit: nodeAdmission(nodeAuthorizer) },
   });
   const answerers = () => (isReplicated() ? together : alone);
   const cors = createCors(config.corsOrigins);
@@ -202,14 +208,14 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     },
     listenersFor({ face, host }, forwarder) {
       const hasLane = face !== 'http' && config.lane;
-      const laneFor: LaneChoice = (headers, path) => {
+      const fastPathFor: FastPathChoice = (headers, path) => {
         if (!hasLane) return undefined;
         if (isForNodes(headers, path)) return nodeLane;
         return answerers()?.lane;
       };
-      const guard = guardFor(host);
-      const enters = createEntrance({ guard, cors, http, serving });
-      const takesStream = laneStreams({ guard, cors, laneFor });
+      const originCheck = guardFor(host);
+      const enters = createEntrance({ originCheck, cors, http, serving });
+      const takesStream = fastPathStreams({ originCheck, cors, fastPathFor });
       const httpFor = (request: NodeRequest) =>
         face !== 'grpc' && (isBlobPath(request.url) || isFileRead(request) || isShortUpload(request))
           ? answerers()?.http
@@ -217,13 +223,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       return {
         lmof: face === 'all' ? (socket) => forwarder.connection(socket) : undefined,
         handler(request, response) {
-          const answerOnLane = laneFor(request.headers, request.url)?.matchRequest(request, response);
-          const answer = answerOnLane ?? httpFor(request)?.handler;
+          const serveOnFastPath = fastPathFor(request.headers, request.url)?.matchRequest(request, response);
+          const answer = serveOnFastPath ?? httpFor(request)?.handler;
           if (answer === undefined) forwarder.request(request, response);
           else if (enters(request, response)) answer(request, response);
         },
         streams: takesStream,
-        gets: face === 'grpc' ? undefined : plainGets({ guard, cors, serving, httpNow: () => answerers()?.http }),
+        gets: face === 'grpc' ? undefined : plainGets({ originCheck, cors, serving, httpNow: () => answerers()?.http }),
         budget,
         http2: config.http2,
       };

@@ -60,7 +60,7 @@ export class CertificateFiles {
   }
 
   #lookLater(): void {
-    this.#cancelLook = this.#deps.clock.after(limits.certificatesLookMilliseconds, () => void this.#look());
+    this.#cancelLook = this.#deps.clock.after(limits.certificatesPollMilliseconds, () => void this.#look());
   }
 
   async #look(): Promise<void> {

@@ -88,7 +88,7 @@ export function parsePeerAddress(text: string): PeerAddress {
 }
 
 /** Reads `NAME=HOST:PORT,…`. */
-export function parseFounders(text: string): RaftConfig['founders'] {
+export function parseInitialMembers(text: string): RaftConfig['founders'] {
   const founders = text.split(',').map((one) => {
     const [name = '', address = ''] = one.split('=');
     parsePeerAddress(address);

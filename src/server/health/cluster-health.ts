@@ -138,7 +138,7 @@ export class ClusterHealth implements ClusterHealthSource {
           );
       }
     };
-    const askers = Array.from({ length: Math.min(waiting.length, limits.healthPeersAtOnceCountMax) }, askEach);
+    const askers = Array.from({ length: Math.min(waiting.length, limits.healthPeersConcurrencyMax) }, askEach);
     const [own] = await Promise.all([monitor.conditions(true), ...askers]);
     cancel();
     return responses.set(nodeId, own);

@@ -9,7 +9,7 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { Copies } from '../compose/replication.js';
+import type { Replication } from '../compose/replication.js';
 import type { ScrubComposition } from '../compose/scrubber.js';
 import type { ServerConfig } from '../config/config.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
@@ -31,7 +31,7 @@ export interface HealthDeps {
   readonly own: BlobStore;
   readonly metadata: OpenedMetadata;
   readonly nodes: OpenedNodes;
-  readonly copies: Copies | undefined;
+  readonly copies: Replication | undefined;
   readonly cache: Cache | undefined;
   readonly scrub: ScrubComposition | undefined;
   lastWorkerDeathAt(): number | undefined;

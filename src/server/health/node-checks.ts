@@ -58,7 +58,7 @@ export function diskSpaceCheck(
     part: 'disk',
     async read() {
       const [{ freeBytes }, usage] = await Promise.all([diskSpaceOf(directory), store?.usage()]);
-      const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskParts);
+      const wanted = Math.max(limits.scarceDiskBytes, ((usage?.bytes ?? 0) + freeBytes) / limits.scarceDiskDivisor);
       if (freeBytes >= wanted || serving.reason === 'no_space') return [];
       const message = `the disk is nearly full: ${formatBytes(freeBytes)} are left`;
       // The store keeps taking small blobs until they, too, find no space.

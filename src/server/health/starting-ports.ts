@@ -3,7 +3,7 @@
 // of a restarting server see a refused connection, after which they can safely try another address.
 
 import type { RequestListener } from '../../api/common/request-listener.js';
-import { createPort, type Port } from '../../api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../../api/listener/protocol-listener.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { errorCodeHeader } from '../../base/errors.js';
@@ -23,7 +23,7 @@ export class StartingPorts {
   /** Names or addresses of the peers that this server waits for. */
   awaited: readonly string[] = [];
   readonly #deps: StartingPortsDeps;
-  readonly #ports: Port[] = [];
+  readonly #ports: ProtocolListener[] = [];
   #tls: OpenedTls | undefined;
   #opening: Promise<void> | undefined;
   #cancel = () => {};
@@ -57,14 +57,14 @@ export class StartingPorts {
     const budget = new ByteBudget(limits.streamBudgetBytes);
     // No client knows a port that the system has yet to choose.
     for (const { host, port: number } of config.listen.filter(({ port }) => port !== 0)) {
-      const guard = guardsFor(config)(host);
+      const originCheck = guardsFor(config)(host);
       const handler: RequestListener = (request, response) => {
-        const [status, body] = this.#responseTo(request.url, guard(request) === undefined);
+        const [status, body] = this.#responseTo(request.url, originCheck(request) === undefined);
         const headers = { 'content-type': 'application/json', 'cache-control': 'no-store' };
         response.writeHead(status, status === 200 ? headers : { ...headers, [errorCodeHeader]: 'unavailable' });
         response.end(JSON.stringify(body));
       };
-      const port = createPort({ handler, tls: this.#tls?.end, clock, logger, budget });
+      const port = createProtocolListener({ handler, tls: this.#tls?.end, clock, logger, budget });
       this.#ports.push(port);
       await port.listen({ host, port: number });
     }

@@ -63,9 +63,9 @@ export function rebuildBucket(config: ServerConfig, { purge = false } = {}): Pro
 /** The store holds its lock by the time it opens its index, so no index in use by another process is destroyed. */
 function beginningEmpty(home: IndexHome): IndexHome {
   return {
-    async open(makeRoom) {
+    async open(makeSpace) {
       await home.destroy();
-      return home.open(makeRoom);
+      return home.open(makeSpace);
     },
     destroy: () => home.destroy(),
   };

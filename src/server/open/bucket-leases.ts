@@ -2,33 +2,33 @@
 
 import type { BlobHash } from '../../base/digest.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
-import { Promises, type SharedPromises } from '../../store/gc/leases.js';
+import { Leases, type SharedLeases } from '../../store/gc/leases.js';
 import { decodePromises, encodePromises } from './leases-file.js';
 
 export class BucketUse implements BlobUse {
-  readonly #shared: SharedPromises;
-  readonly #promises: Promises;
+  readonly #shared: SharedLeases;
+  readonly #leases: Leases;
   #hasBegun = false;
   /** For each server that is gone, and has left nothing yet, until when it may have promised something. */
   #unknown: readonly { readonly until: number }[] = [];
 
-  constructor(shared: SharedPromises) {
+  constructor(shared: SharedLeases) {
     this.#shared = shared;
-    this.#promises = new Promises(shared);
+    this.#leases = new Leases(shared);
   }
 
   want(hash: BlobHash): void {
-    this.#promises.give([hash]);
+    this.#leases.give([hash]);
   }
 
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[] {
     if (this.#isUnsure) return blobs;
-    const isUsed = (blob: BlobHash) => this.#promises.isKnown(blob) && this.#promises.secondsSince(blob) < seconds;
+    const isUsed = (blob: BlobHash) => this.#leases.isKnown(blob) && this.#leases.secondsSince(blob) < seconds;
     return blobs.filter(isUsed);
   }
 
   get #isUnsure(): boolean {
-    return this.#unknown.some(({ until }) => this.#promises.now < until);
+    return this.#unknown.some(({ until }) => this.#leases.now < until);
   }
 
   begin(isKnown: boolean): void {
@@ -39,13 +39,13 @@ export class BucketUse implements BlobUse {
   }
 
   onNodeGone(): (left: Uint8Array) => void {
-    const { now } = this.#promises;
+    const { now } = this.#leases;
     const gone = { until: now + this.#shared.seconds };
     this.#unknown = [...this.#unknown.filter(({ until }) => now < until), gone];
     return (left) => {
-      const promises = decodePromises(left, this.#shared.cells.length);
-      if (promises === undefined) return;
-      this.#promises.inherit(promises);
+      const leases = decodePromises(left, this.#shared.cells.length);
+      if (leases === undefined) return;
+      this.#leases.inherit(leases);
       this.#unknown = this.#unknown.filter((other) => other !== gone);
     };
   }

@@ -6,9 +6,9 @@ import { limits } from '../../base/limits.js';
 import { crc32Text } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
-import type { KnownMetadataPlace } from '../../store/gc/known-metadata.js';
+import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 
-export function knownMetadataFile(directory: string): KnownMetadataPlace {
+export function knownMetadataFile(directory: string): KnownMetadataStorage {
   const path = join(directory, 'metadata-known');
   return {
     async read() {

@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { ObjectStore } from '../../lib/object-store/object-store.js';
-import type { KnownMetadata, KnownMetadataPlace } from '../../store/gc/known-metadata.js';
+import type { KnownMetadata, KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 
 const folder = 'known/';
 const nameOf = ({ id, revision }: KnownMetadata) => `${folder}${String(revision).padStart(16, '0')}-${id}`;
@@ -13,7 +13,7 @@ const nameOf = ({ id, revision }: KnownMetadata) => `${folder}${String(revision)
 export function knownMetadataObject(
   objects: Pick<ObjectStore, 'list' | 'put' | 'delete'>,
   clock: Pick<Clock, 'monotonic'>,
-): KnownMetadataPlace {
+): KnownMetadataStorage {
   let written: (KnownMetadata & { readonly at: number }) | undefined;
   async function readNames(): Promise<string[]> {
     const names: string[] = [];

@@ -1,4 +1,4 @@
-// The file `promises` in a data directory: which promises ran when the server stopped, by its own time, and so also which blobs were
+// The file `leases` in a data directory: which promises ran when the server stopped, by its own time, and so also which blobs were
 // used least lately. It is there only while no server runs: one that dies leaves none.
 
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import { limits } from '../../base/limits.js';
 import { crc32 } from '../../base/node/crc32.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
-import type { SharedPromises } from '../../store/gc/leases.js';
+import type { SharedLeases } from '../../store/gc/leases.js';
 
 const headBytes = 8;
 const version = 1;
@@ -20,7 +20,7 @@ interface SavedPromises {
 }
 
 /** Goes on with the promises in the file, and removes it. Changes nothing where there is none, or one that is damaged. */
-export async function takePromises(directory: string, { now, cells }: SharedPromises): Promise<void> {
+export async function takePromises(directory: string, { now, cells }: SharedLeases): Promise<void> {
   const saved = await readPromises(directory, cells.length);
   if (saved !== undefined) {
     now[0] = saved.now;
@@ -32,7 +32,7 @@ export async function takePromises(directory: string, { now, cells }: SharedProm
 /** Undefined where there is no file, or one that is damaged. */
 export async function readPromises(
   directory: string,
-  cellsCount: number = limits.promiseCellsCount,
+  cellsCount: number = limits.leaseCellsCount,
 ): Promise<SavedPromises | undefined> {
   const file = await nodeFileSystem.open(pathIn(directory), 'read');
   if (file === undefined) return undefined;
@@ -41,8 +41,8 @@ export async function readPromises(
   return decodePromises(bytes.subarray(0, length), cellsCount);
 }
 
-export async function savePromises(directory: string, promises: SharedPromises): Promise<void> {
-  await replaceFile(nodeFileSystem, pathIn(directory), encodePromises(promises));
+export async function savePromises(directory: string, leases: SharedLeases): Promise<void> {
+  await replaceFile(nodeFileSystem, pathIn(directory), encodePromises(leases));
 }
 
 /** Undefined for bytes that are damaged, or those of another number of cells. */
@@ -56,7 +56,7 @@ export function decodePromises(encoded: Uint8Array, cellsCount: number): SavedPr
   return { now: bytes.readUInt32LE(4), cells };
 }
 
-export function encodePromises({ now, cells }: SharedPromises): Buffer {
+export function encodePromises({ now, cells }: SharedLeases): Buffer {
   const bytes = Buffer.alloc(bytesFor(cells.length));
   bytes.writeUInt32LE(version, 0);
   bytes.writeUInt32LE(now[0]!, 4);

@@ -6,8 +6,8 @@ import type { Random } from '../../base/random.js';
 import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { type EvictedStore, Evictor } from '../../store/gc/evictor.js';
-import { Promises, type SharedPromises, sharePromises } from '../../store/gc/leases.js';
-import { PromisingStore } from '../../store/gc/leasing-store.js';
+import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js';
+import { LeasingStore } from '../../store/gc/leasing-store.js';
 import type { SharedNumbers } from '../compose/share-with-worker.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
@@ -16,7 +16,7 @@ import { savePromises, takePromises } from './leases-file.js';
 
 export interface Cache {
   readonly evictor: Evictor;
-  readonly promises: SharedPromises;
+  readonly leases: SharedLeases;
   /** Starts the eviction. The store must be open: until then the directory may be somebody else's. */
   start(stores: Parameters<Evictor['start']>[0]): Promise<void>;
   /** For blobs that several servers share: what clients of this one have used. */
@@ -36,26 +36,26 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
   const { cache, data, store, bucket, meta } = config;
   if (cache === undefined || store !== undefined) return undefined;
   const { keepSeconds, bytesMax } = cache;
-  const promises = sharePromises(keepSeconds);
+  const leases = shareLeases(keepSeconds);
   // Otherwise the others know more than a file that this server has left.
   const isAlone = bucket === undefined || meta === 'level';
   const evictor = new Evictor({
     ...{ clock, random, bytesMax },
-    promises: new Promises(promises),
+    leases: new Leases(leases),
     onEvicted: (evicted) => logger.info(evicted, 'evicted the blobs used least lately'),
     onFailed: (err) => logger.warn({ err }, 'no blobs were evicted'),
   });
   return {
     evictor,
-    promises,
-    use: new BucketUse(promises),
+    leases,
+    use: new BucketUse(leases),
     async start(stores) {
-      if (isAlone) await takePromises(data, promises);
+      if (isAlone) await takePromises(data, leases);
       evictor.start(stores);
     },
     async close() {
       await evictor.close();
-      await savePromises(data, promises).catch((err: unknown) =>
+      await savePromises(data, leases).catch((err: unknown) =>
         logger.warn({ err }, 'the next start evicts nothing for a while'),
       );
     },
@@ -63,13 +63,13 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
 }
 
 /** The store as one asks it who relies on the answers. */
-export function promising(store: BlobStore, { promises, holds }: Pick<SharedNumbers, 'promises' | 'holds'>): BlobStore {
-  return new PromisingStore({ store, promises: promises && new Promises(promises), holds });
+export function promising(store: BlobStore, { leases, holds }: Pick<SharedNumbers, 'leases' | 'holds'>): BlobStore {
+  return new LeasingStore({ store, leases: leases && new Leases(leases), holds });
 }
 
 /** Until when blobs stay that somebody finds now, in milliseconds of Unix time. Undefined where they stay until they are deleted. */
-export function keptUntil(clock: Clock, promises: SharedPromises | undefined): (() => number) | undefined {
-  return promises && (() => clock.now() + 1000 * promises.seconds);
+export function keptUntil(clock: Clock, leases: SharedLeases | undefined): (() => number) | undefined {
+  return leases && (() => clock.now() + 1000 * leases.seconds);
 }
 
 /** A bucket, of which one server lets blobs go for all. It takes up what its blobs do, since small objects are packed again by themselves. */

@@ -32,7 +32,7 @@ export interface MetadataDeps {
   readonly clock: Clock;
   readonly tracer?: Tracer | undefined;
   /** Frees some space on the disk of the data directory, for writes that cannot wait. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Told why the metadata on this machine takes no writes, and without a reason when it takes them again. */
   readonly setReadOnly?: ((reason: ErrorCode | undefined, message?: string) => void) | undefined;
   /** Told repeatedly which peers a Raft group waits for, and of none at the end. */
@@ -48,7 +48,7 @@ export interface OpenedMetadata {
 
 /** This process must hold the lock of the data directory. */
 export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> {
-  const { config, logger, clock, tracer, makeRoom, setReadOnly = () => {} } = deps;
+  const { config, logger, clock, tracer, makeSpace, setReadOnly = () => {} } = deps;
   if (config.meta === 'etcd') {
     // The operators of etcd decide how its history is compacted, since other programs may use it.
     const kv = new EtcdKv({ endpoints: config.etcd, prefix: config.etcdPrefix, clock });
@@ -73,14 +73,14 @@ export async function openMetadata(deps: MetadataDeps): Promise<OpenedMetadata> 
       ? await openGroup(
           config,
           logger,
-          { clock, makeRoom },
+          { clock, makeSpace },
           {
             onFailed: (failure) =>
               failure?.code === 'conflict' ? setReadOnly('conflict', failure.message) : setReadOnly('storage'),
             onWaiting: deps.onWaiting,
           },
         )
-      : await openLocal(config, { clock, makeRoom, onTrouble });
+      : await openLocal(config, { clock, makeSpace, onTrouble });
   const stopCompacting = compactRegularly(kv, clock, limits.kvHistoryMilliseconds, (error) =>
     logger.warn({ err: error }, 'the history of the metadata was not compacted'),
   );
@@ -142,7 +142,7 @@ async function refuseForgetting({ data, store }: MetadataDeps['config'], kv: KvS
 async function openGroup(
   { data, nodeId, role, raft }: MetadataDeps['config'],
   logger: Logger,
-  level: Pick<MetadataDeps, 'clock' | 'makeRoom'>,
+  level: Pick<MetadataDeps, 'clock' | 'makeSpace'>,
   listeners: Pick<RaftThreadDeps, 'onFailed' | 'onWaiting'>,
 ): Promise<RaftThread> {
   const { listen, founders, join: addresses, tls } = raft;
@@ -168,8 +168,8 @@ async function openGroup(
     const kv = await LevelKv.open({ directory: metadata, nodeId, level });
     await becomeFirstOfMany(kv).finally(() => kv.close());
   }
-  const { makeRoom } = level;
-  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeRoom, ...listeners });
+  const { makeSpace } = level;
+  const thread = await startRaftThread({ data: { directory, metadata, options }, logger, makeSpace, ...listeners });
   if (await hasLocal(data))
     logger.warn({ directory: metadata }, 'this metadata is not that of the group, and is not used');
   return thread;

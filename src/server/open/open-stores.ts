@@ -12,7 +12,7 @@ import { refuseWithoutBucket } from '../../store/bucket/format/store-id.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../store/cas/rows/late-index.js';
-import type { KnownMetadataPlace } from '../../store/gc/known-metadata.js';
+import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { ServerConfig } from '../config/config.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { trackProgress } from './metadata-progress.js';
@@ -32,7 +32,7 @@ export interface OpenedStores {
   readonly store: BlobStore;
   readonly metadata: OpenedMetadata;
   /** Where it is remembered which metadata belongs to the blobs, if not in the data directory. */
-  readonly knownMetadata?: KnownMetadataPlace;
+  readonly knownMetadata?: KnownMetadataStorage;
 }
 
 /** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
@@ -56,8 +56,8 @@ export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
     if (errorCode(err) !== 'no_space') throw err;
     deps.logger.warn({ err }, 'the disk is full: starting without the index, which is made anew when there is room');
     // Until there is room enough for the index, the room that is left is for deletions.
-    const hasRoom = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
-    return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasRoom()));
+    const hasSpace = async () => (await diskSpaceOf(deps.config.data)).freeBytes >= limits.levelOpeningBytes;
+    return open(deps, (home) => lateIndexHome(home, async () => isOpen && hasSpace()));
   });
   isOpen = true;
   return opened;
@@ -75,7 +75,7 @@ async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => Inde
   try {
     const metadata = await openMetadata({
       ...{ config, logger, clock, tracer, onWaiting: deps.onWaiting },
-      makeRoom: store instanceof LocalStore ? () => store.makeRoom() : undefined,
+      makeSpace: store instanceof LocalStore ? () => store.makeSpace() : undefined,
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     await refuseWithoutBucket(metadata.kv).catch(async (error) => {

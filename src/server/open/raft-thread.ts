@@ -25,7 +25,7 @@ export interface RaftThreadDeps {
   readonly data: RaftWorkerData;
   readonly logger: Pick<ReturnType<typeof createLogger>, 'info' | 'warn' | 'fatal'>;
   /** Frees some space on the disk of the data directory, for writes that cannot wait. */
-  readonly makeRoom?: (() => Promise<void>) | undefined;
+  readonly makeSpace?: (() => Promise<void>) | undefined;
   /** Called once, when the node takes no more writes, or its thread has ended without being asked to. */
   readonly onFailed: (failure?: RaftFailure) => void;
   /** As in `RaftNodeParts`. */
@@ -38,7 +38,7 @@ export interface RaftThreadDeps {
 export async function startRaftThread({
   data,
   logger,
-  makeRoom,
+  makeSpace,
   onFailed,
   onWaiting,
   script,
@@ -52,7 +52,7 @@ export async function startRaftThread({
   const link = new ThreadLink(worker, {
     log: ({ level, fields, message }: { level: 'info' | 'warn'; fields: object; message: string }) =>
       logger[level](fields, message),
-    makeRoom: () => makeRoom?.(),
+    makeSpace: () => makeSpace?.(),
     waiting: (peers: readonly string[]) => onWaiting?.(peers),
     failed(failure: RaftFailure) {
       logger.fatal(failure, 'the metadata of this node has failed: `cairn status` says what helps');

@@ -39,7 +39,7 @@ const handlers: Record<string, Handlers[string]> = {
           info: (fields, message) => log('info', fields, message),
           warn: (fields, message) => log('warn', fields, message),
         },
-        makeRoom: () => link.ask('makeRoom', undefined),
+        makeSpace: () => link.ask('makeSpace', undefined),
         onWaiting(peers) {
           awaited = peers;
           link.tell('waiting', peers);

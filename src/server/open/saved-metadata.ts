@@ -2,7 +2,7 @@
 // go since it was saved last is deleted after the next time, so that the saved one can always be gone back to.
 
 import { join } from 'node:path';
-import { Places } from '../../base/async/semaphore.js';
+import { Semaphore } from '../../base/async/semaphore.js';
 import type { Clock } from '../../base/clock.js';
 import { sleep } from '../../base/clock.js';
 import { hashHex, parseHash } from '../../base/digest.js';
@@ -37,7 +37,7 @@ export class SavedMetadata {
   /** The bucket for whoever uses it by this metadata. Closing it does nothing. */
   readonly objects: ObjectStore;
   readonly #deps: SavedMetadataDeps;
-  readonly #turns = new Places(1);
+  readonly #turns = new Semaphore(1);
   /** Names that this process knows of, also of those that may appear after their `put` has failed. */
   readonly #known = new Set<string>();
   #released: string[] = [];

@@ -27,12 +27,12 @@ interface Pending {
   reject(error: unknown): void;
 }
 
-interface Port extends Pick<MessagePort, 'postMessage'> {
+interface ProtocolListener extends Pick<MessagePort, 'postMessage'> {
   on(event: 'message', listener: (messages: readonly Message[]) => void): unknown;
 }
 
 export class ThreadLink {
-  readonly #port: Port;
+  readonly #port: ProtocolListener;
   readonly #handlers: Handlers;
   readonly #pending = new Map<number, Pending>();
   readonly #answering = new Map<number, AbortController>();
@@ -43,7 +43,7 @@ export class ThreadLink {
   #ended: CairnError | undefined;
 
   /** `port` may be a Worker, or the `parentPort` of one. */
-  constructor(port: Port, handlers: Handlers) {
+  constructor(port: ProtocolListener, handlers: Handlers) {
     this.#port = port;
     this.#handlers = handlers;
     port.on('message', (messages) => {

@@ -1,5 +1,5 @@
 // This node's own store in a cluster, as a worker uses it: the worker reads and spools blobs by itself, and has the owner's thread admit
-// each write, since that may be comparing its blobs with those of other nodes, or deleting some. See `OwnStore`.
+// each write, since that may be comparing its blobs with those of other nodes, or deleting some. See `LocalReplica`.
 
 import type {
   BlobSource,
@@ -15,15 +15,15 @@ import { type BlobHash, toHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
-import { Promises, type SharedPromises } from '../../store/gc/leases.js';
+import { Leases, type SharedLeases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
-import type { BegunWrite, OwnStore } from '../../store/replicated/replica/local-replica.js';
+import type { BegunWrite, LocalReplica } from '../../store/replicated/replica/local-replica.js';
 import type { Handlers, ThreadLink } from './channel.js';
 
 /** See `SharedNumbers`. */
 export interface OwnStoreNumbers {
   readonly sweeps: Int32Array;
-  readonly promises: SharedPromises | undefined;
+  readonly leases: SharedLeases | undefined;
 }
 
 /** As `BegunWrite`, between threads. */
@@ -32,7 +32,10 @@ interface AdmittedWrite extends Pick<BegunWrite, 'admitted'> {
 }
 
 /** Serves the worker's requests from this store. `gone` aborts when the worker has died; its writes then end as failed. */
-export function ownStoreHandlers(own: Pick<OwnStore, 'beginWrite' | 'stat' | 'delete'>, gone: AbortSignal): Handlers {
+export function ownStoreHandlers(
+  own: Pick<LocalReplica, 'beginWrite' | 'stat' | 'delete'>,
+  gone: AbortSignal,
+): Handlers {
   const writes = new Map<number, BegunWrite['end']>();
   gone.addEventListener('abort', () => {
     for (const end of writes.values()) end();
@@ -55,7 +58,7 @@ export function ownStoreHandlers(own: Pick<OwnStore, 'beginWrite' | 'stat' | 'de
   };
 }
 
-export class LinkedOwnStore extends ForwardingStore {
+export class LocalReplicaProxy extends ForwardingStore {
   readonly #owner: ThreadLink;
   readonly #numbers: OwnStoreNumbers;
 
@@ -66,8 +69,8 @@ export class LinkedOwnStore extends ForwardingStore {
   }
 
   override async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
-    const { sweeps, promises } = this.#numbers;
-    if (options.reliedOn && promises !== undefined) new Promises(promises).give(hashes);
+    const { sweeps, leases } = this.#numbers;
+    if (options.reliedOn && leases !== undefined) new Leases(leases).give(hashes);
     const stats = await super.stat(hashes, options);
     // A sweep that begins after this look sees what the caller was promised, or holds.
     if (!(options.held || options.reliedOn) || Atomics.load(sweeps, 0) === 0) return stats;

@@ -8,7 +8,7 @@ export function memberHandlers(members: Members): Handlers {
     listMembers: () => members.list(),
     removeMember: (name: string) => members.remove(name),
     transferLeadership: (name: string) => members.transferLeadership(name),
-    requireCopies: () => members.requireCopies(),
+    requireReplicas: () => members.requireReplicas(),
   };
 }
 
@@ -17,6 +17,6 @@ export function linkedMembers(link: ThreadLink): Members {
     list: () => link.ask('listMembers', undefined),
     remove: (name) => link.ask('removeMember', name),
     transferLeadership: (name) => link.ask('transferLeadership', name),
-    requireCopies: () => link.ask('requireCopies', undefined),
+    requireReplicas: () => link.ask('requireReplicas', undefined),
   };
 }

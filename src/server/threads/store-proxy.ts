@@ -3,9 +3,9 @@
 import type { DeleteOptions, NamedBlob, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
-import type { Note } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
-import type { CommitOptions, StoreOwner } from '../../store/cas/main-thread-store.js';
+import type { CommitOptions, MainThreadStore } from '../../store/cas/main-thread-store.js';
 import type { Handlers, ThreadLink } from './channel.js';
 
 /** Many blobs in one buffer: their hashes, then their bytes. */
@@ -23,34 +23,35 @@ interface LargeBlob extends CommitOptions {
 type PlainAnswer = WriteResult | { readonly code: ErrorCode; readonly message: string };
 
 /** Answers the questions of the other thread with this owner. */
-export function storeHandlers(owner: StoreOwner): Handlers {
+export function storeHandlers(owner: MainThreadStore): Handlers {
   return {
     find: (hashes: BlobHash[]) => owner.find(hashes),
-    commitLarge: ({ digest, path, checksums, part }: LargeBlob) => owner.commitLarge(digest, path, checksums, { part }),
+    commitLarge: ({ digest, path, checksums, collectable }: LargeBlob) =>
+      owner.commitLarge(digest, path, checksums, { collectable }),
     commitMany: async (packed: PackedBlobs, signal: AbortSignal): Promise<PlainAnswer[]> =>
-      (await owner.commitMany(unpack(packed), { signal, part: packed.part })).map((answer) =>
+      (await owner.commitMany(unpack(packed), { signal, collectable: packed.collectable })).map((answer) =>
         answer instanceof CairnError ? { code: answer.code, message: answer.message } : answer,
       ),
     stored: (hash: BlobHash, signal: AbortSignal) => owner.stored(hash, signal),
     damaged: ({ hash, copy, reason }: { hash: BlobHash; copy: LogPosition; reason: string }) =>
       owner.damaged(hash, copy, reason),
     delete: ({ hashes, options }: { hashes: BlobHash[]; options: DeleteOptions }) => owner.delete(hashes, options),
-    list: (options: Parameters<StoreOwner['list']>[0]) => owner.list(options),
+    list: (options: Parameters<MainThreadStore['list']>[0]) => owner.list(options),
     usage: () => owner.usage(),
-    lookForRoom: () => owner.lookForRoom(),
-    writeNotes: (notes: Note[]) => owner.writeNotes(notes),
-    noteWritten: (key: BlobHash, signal: AbortSignal) => owner.noteWritten(key, signal),
+    checkFreeSpace: () => owner.checkFreeSpace(),
+    writeNotes: (keyRecords: KeyRecord[]) => owner.writeNotes(keyRecords),
+    keyRecordWritten: (key: BlobHash, signal: AbortSignal) => owner.keyRecordWritten(key, signal),
   };
 }
 
 /** The owner as the asking thread uses it. */
-export function linkedOwner(link: ThreadLink): StoreOwner {
+export function linkedOwner(link: ThreadLink): MainThreadStore {
   return {
     find: (hashes) => link.ask('find', hashes.map(ownHash)),
-    commitLarge: (digest, path, checksums, { part } = {}) =>
-      link.ask('commitLarge', { digest: ownDigest(digest), path, checksums: new Uint8Array(checksums), part }),
-    async commitMany(blobs, { signal, part }: WriteManyOptions = {}) {
-      const packed: PackedBlobs = { ...pack(blobs), part };
+    commitLarge: (digest, path, checksums, { collectable } = {}) =>
+      link.ask('commitLarge', { digest: ownDigest(digest), path, checksums: new Uint8Array(checksums), collectable }),
+    async commitMany(blobs, { signal, collectable }: WriteManyOptions = {}) {
+      const packed: PackedBlobs = { ...pack(blobs), collectable };
       const answers = await link.ask<PlainAnswer[]>('commitMany', packed, signal, [packed.buffer]);
       return answers.map((answer) => ('code' in answer ? new CairnError(answer.code, answer.message) : answer));
     },
@@ -60,13 +61,13 @@ export function linkedOwner(link: ThreadLink): StoreOwner {
     delete: (hashes, options = {}) => link.ask('delete', { hashes: hashes.map(ownHash), options }),
     list: ({ after, ...options }) => link.ask('list', { ...options, after: after && ownHash(after) }),
     usage: () => link.ask('usage', undefined),
-    lookForRoom: () => link.ask('lookForRoom', undefined),
-    writeNotes: (notes) =>
+    checkFreeSpace: () => link.ask('checkFreeSpace', undefined),
+    writeNotes: (keyRecords) =>
       link.ask(
         'writeNotes',
-        notes.map(({ key, bytes }) => ({ key: ownHash(key), bytes: new Uint8Array(bytes) })),
+        keyRecords.map(({ key, bytes }) => ({ key: ownHash(key), bytes: new Uint8Array(bytes) })),
       ),
-    noteWritten: (key, signal) => link.ask('noteWritten', ownHash(key), signal),
+    keyRecordWritten: (key, signal) => link.ask('keyRecordWritten', ownHash(key), signal),
   };
 }
 

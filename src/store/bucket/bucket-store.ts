@@ -21,11 +21,11 @@ import { sleep } from '../../base/clock.js';
 import type { DeletionCause } from '../../base/deletion-cause.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
-import type { ListedNotes } from '../../base/key-record-store.js';
+import type { ListableKeyRecords } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { CacheReads } from './cache/object-cache.js';
-import type { CondemnedBlobs } from './delete/deletions.js';
+import type { PreparedDelete } from './delete/deletions.js';
 import { type Difference, noDifference } from './format/commit-log-rows.js';
 import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-session.js';
 import type { Inventory } from './maintenance/inventory.js';
@@ -38,7 +38,7 @@ export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onNoted'> {
 
 export class BucketStore implements BlobStore {
   /** They stay when the blobs are gone that they lead to. */
-  readonly notes: ListedNotes;
+  readonly keyRecords: ListableKeyRecords;
   readonly #deps: BucketStoreDeps;
   readonly #calls = new Set<Promise<unknown>>();
   /** Resolves when this node answers questions. */
@@ -48,7 +48,7 @@ export class BucketStore implements BlobStore {
 
   private constructor(deps: BucketStoreDeps) {
     this.#deps = deps;
-    this.notes = this.#shareNotes();
+    this.keyRecords = this.#shareNotes();
     this.#session = this.#begin();
   }
 
@@ -62,7 +62,7 @@ export class BucketStore implements BlobStore {
   /** Whoever starts just when the metadata loses a member need not start again. */
   async #begin(): Promise<LiveSession> {
     const { clock, random, report } = this.#deps;
-    const end = clock.monotonic() + limits.bucketPatienceMilliseconds;
+    const end = clock.monotonic() + limits.bucketTimeoutMilliseconds;
     for (let failures = 0; ; failures++) {
       try {
         return await this.#join();
@@ -78,7 +78,7 @@ export class BucketStore implements BlobStore {
   async #join(): Promise<LiveSession> {
     let session: LiveSession | undefined;
     let isOver = false;
-    const onNoted = (note: Digest) => this.notes.onWritten(note);
+    const onNoted = (note: Digest) => this.keyRecords.onWritten(note);
     session = await LiveSession.open({ ...this.#deps, onNoted }, () => {
       isOver = true;
       if (session !== undefined && this.#current === session) this.#joinAnew(session);
@@ -135,26 +135,26 @@ export class BucketStore implements BlobStore {
   async #joined(): Promise<LiveSession> {
     const { clock } = this.#deps;
     const patience = new AbortController();
-    const late = sleep(clock, limits.bucketPatienceMilliseconds, patience.signal).then(() => {
+    const late = sleep(clock, limits.bucketTimeoutMilliseconds, patience.signal).then(() => {
       throw new CairnError('unavailable', 'this node has not joined the others yet: try again');
     });
     late.catch(() => {});
     return Promise.race([this.#session, late]).finally(() => patience.abort());
   }
 
-  #shareNotes(): ListedNotes {
-    const count = () => this.#current?.notes.count ?? Number.POSITIVE_INFINITY;
+  #shareNotes(): ListableKeyRecords {
+    const count = () => this.#current?.keyRecords.count ?? Number.POSITIVE_INFINITY;
     return {
       onWritten() {},
       /** While nobody knows, there may be any number. */
       get count() {
         return count();
       },
-      read: (keys) => this.#call(({ notes }) => notes.read(keys)),
-      write: (some) => this.#change(({ notes }) => notes.write(some)),
-      keep: (some) => this.#change(({ notes }) => notes.keep(some)),
-      written: (key, signal) => this.#call(({ notes }) => notes.written(key, signal)),
-      list: (after, limit) => this.#call(({ notes }) => notes.list(after, limit)),
+      read: (keys) => this.#call(({ keyRecords }) => keyRecords.read(keys)),
+      write: (some) => this.#change(({ keyRecords }) => keyRecords.write(some)),
+      keep: (some) => this.#change(({ keyRecords }) => keyRecords.keep(some)),
+      written: (key, signal) => this.#call(({ keyRecords }) => keyRecords.written(key, signal)),
+      list: (after, limit) => this.#call(({ keyRecords }) => keyRecords.list(after, limit)),
     };
   }
 
@@ -266,7 +266,7 @@ export class BucketStore implements BlobStore {
   /** See `SharedBlobs` in `retain/`. */
   readonly takesOrders = true;
 
-  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs> {
+  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     return this.#change(async ({ deletions, fence }) => {
       // Garbage collection and eviction rely on the metadata to name every root.
       if (cause !== 'ordered') {

@@ -79,7 +79,7 @@ export interface LiveSessionDeps {
   readonly isGuest?: boolean | undefined;
   /** The metadata is saved in the bucket itself, which keeps all that the saved copy names. It needs no generations. */
   readonly isMetadataInBucket?: boolean | undefined;
-  /** As `ListedNotes.onWritten`. */
+  /** As `ListableKeyRecords.onWritten`. */
   readonly onNoted: (note: Digest) => void;
   readonly clock: Clock;
   readonly random: Random;
@@ -92,7 +92,7 @@ export interface CheckOptions extends ScrubOptions {
 
 export class LiveSession {
   readonly store: SessionStore;
-  readonly notes: SessionNotes;
+  readonly keyRecords: SessionNotes;
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
   readonly fence: GenerationFence;
@@ -193,7 +193,7 @@ export class LiveSession {
       onLost: () => this.#onLost(),
       want: (hash) => deps.use?.want(hash),
     });
-    this.notes = new SessionNotes({
+    this.keyRecords = new SessionNotes({
       ...{ order: this.#order, rows: this.#rows, store: this.store, writer, commits: notesCommits },
     });
     this.#scrubbed = { objects, rows: this.#rows, reads };
@@ -347,7 +347,7 @@ export class LiveSession {
     const { clock, report, maintenanceIntervalMilliseconds } = this.#deps;
     const { signal } = this.#stopping;
     const { catalog } = this.#rows;
-    let sweepAt = clock.monotonic() + limits.bucketFirstSweepMilliseconds;
+    let sweepAt = clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds;
     let endedCount = 0;
     while (!signal.aborted) {
       const hurry = new AbortController();
@@ -364,12 +364,12 @@ export class LiveSession {
         async () => {
           if (endedCount < this.#order.endedCount) {
             endedCount = this.#order.endedCount;
-            sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstSweepMilliseconds);
+            sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds);
           }
           if (!this.fence.isCurrent) return;
           if (this.#lost.isBehind) await this.#lost.check();
           if (clock.monotonic() < sweepAt) return;
-          sweepAt = clock.monotonic() + limits.bucketSweepMilliseconds;
+          sweepAt = clock.monotonic() + limits.bucketOrphanScanMilliseconds;
           if (this.#order.isFirst) await this.#sweep();
         },
         () => this.#garbage.clean(),
@@ -403,7 +403,7 @@ export class LiveSession {
     await this.#order.catchUp();
     const left = await this.#packer.purge();
     await this.#sweep();
-    const [revision, end] = [this.#order.applied, clock.monotonic() + limits.bucketLeavingPatienceMilliseconds];
+    const [revision, end] = [this.#order.applied, clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds];
     while (!(await this.#garbage.isCleanUpTo(revision))) {
       if (clock.monotonic() >= end) {
         throw new CairnError('unavailable', 'a server still reads objects with deleted blobs: run the purge again');

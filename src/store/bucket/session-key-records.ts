@@ -4,7 +4,12 @@
 import { allDone } from '../../base/async/all-done.js';
 import type { BlobHash } from '../../base/digest.js';
 import { assert, errorCode } from '../../base/errors.js';
-import { type ListedNote, type Note, type NoteStore, writeMissing } from '../../base/key-record-store.js';
+import {
+  type KeyRecord,
+  type KeyRecordStore,
+  type ListedKeyRecord,
+  writeMissing,
+} from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import { RecentNotes } from '../cas/key-records/recent-key-records.js';
 import { noteRecord } from '../cas/rows/blob-records.js';
@@ -23,7 +28,7 @@ export interface SessionNotesDeps {
   readonly commits: CommitQueue;
 }
 
-export class SessionNotes implements NoteStore {
+export class SessionNotes implements KeyRecordStore {
   readonly #deps: SessionNotesDeps;
   readonly #recent = new RecentNotes();
 
@@ -32,7 +37,7 @@ export class SessionNotes implements NoteStore {
   }
 
   get count(): number {
-    return this.#deps.rows.catalog.usage.notes;
+    return this.#deps.rows.catalog.usage.keyRecords;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
@@ -42,13 +47,13 @@ export class SessionNotes implements NoteStore {
       return row?.note === true && !row.damaged;
     };
     if (!keys.every(isThere)) await store.catchUp();
-    const notes: (Uint8Array | undefined)[] = [];
-    const countMax = limits.bucketNotesAtOnceCountMax;
+    const keyRecords: (Uint8Array | undefined)[] = [];
+    const countMax = limits.bucketKeyRecordsConcurrencyMax;
     for (let at = 0; at < keys.length; at += countMax) {
       const some = keys.slice(at, at + countMax).map((key) => (isThere(key) ? this.#readOne(key) : undefined));
-      notes.push(...(await Promise.all(some)));
+      keyRecords.push(...(await Promise.all(some)));
     }
-    return notes;
+    return keyRecords;
   }
 
   async #readOne(key: BlobHash): Promise<Uint8Array | undefined> {
@@ -69,16 +74,16 @@ export class SessionNotes implements NoteStore {
     }
   }
 
-  async write(notes: readonly Note[]): Promise<void> {
+  async write(keyRecords: readonly KeyRecord[]): Promise<void> {
     const { writer, commits } = this.#deps;
-    const append = async ({ key, bytes }: Note) => {
-      assert(bytes.length <= limits.noteBytesMax, 'a note is short');
+    const append = async ({ key, bytes }: KeyRecord) => {
+      assert(bytes.length <= limits.keyRecordBytesMax, 'a note is short');
       await writer.waitForRoom();
-      const entry = { kind: 'note', hash: key, size: bytes.length, part: undefined } as const;
+      const entry = { kind: 'note', hash: key, size: bytes.length, collectable: undefined } as const;
       await writer.append({ entry, record: noteRecord(key, bytes) });
     };
     await allDone(
-      notes.map((note) =>
+      keyRecords.map((note) =>
         commits.run(
           note.key,
           () => false,
@@ -88,15 +93,15 @@ export class SessionNotes implements NoteStore {
     );
   }
 
-  keep(notes: readonly Note[]): Promise<void> {
-    return writeMissing(this, notes);
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return writeMissing(this, keyRecords);
   }
 
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
     return this.#deps.commits.announced(key, signal);
   }
 
-  async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]> {
+  async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]> {
     const { order, rows } = this.#deps;
     await order.catchUp();
     const listed = await rows.catalog.list({ after, limit, notesOnly: true });

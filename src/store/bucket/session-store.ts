@@ -21,7 +21,7 @@ import { assert, CairnError, errorCode } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { writeEach } from '../../base/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { blockCount } from '../../lib/log/block-checksums.js';
@@ -94,7 +94,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const { rows, heartbeat, fence } = this.#deps;
     const concerned: Concerned = options.kept || options.held ? 'others' : 'readers';
     if (concerned === 'others') fence.refuseSuperseded();
@@ -208,7 +208,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     if (!(source instanceof Uint8Array) || source.length > limits.sharedObjectBlobBytesMax) {
       return writeSource(this.#committer, this.#deps.temporary, source, options);
     }
@@ -217,7 +217,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const slices: Promise<(WriteResult | CairnError)[]>[] = [];
     for (let start = 0; start < blobs.length; ) {
       let [end, bytes] = [start, 0];
@@ -240,21 +240,21 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     return stopWaiting;
   }
 
-  async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+  async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     try {
       this.#deps.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      const itemOf = () => this.#itemOf(spooled, part && this.#deps.rows.staysPart(digest.hash));
-      return result(digest, await this.#store(digest, part, itemOf));
+      const itemOf = () => this.#itemOf(spooled, collectable && this.#deps.rows.staysPart(digest.hash));
+      return result(digest, await this.#store(digest, collectable, itemOf));
     } finally {
       await dropSpooled(this.#deps.temporary, spooled);
     }
   }
 
   /** Returns whether the blob was there before. */
-  async #store(digest: Digest, part: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
+  async #store(digest: Digest, collectable: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
     const { commits, rows, heartbeat, writer, cache, garbage, order } = this.#deps;
     const { hash } = digest;
     // After the last wait nothing happens until the blob counts as being stored.
@@ -266,7 +266,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       }
       this.#deps.want(hash);
       const { catalog } = rows;
-      if (!(part ? catalog.hasWhole(hash) : catalog.hasKept(hash))) break;
+      if (!(collectable ? catalog.hasWhole(hash) : catalog.hasKept(hash))) break;
       if (heartbeat.isValid) return true;
       await heartbeat.beat();
     }
@@ -301,17 +301,20 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
   }
 
-  async #itemOf(spooled: Spooled, part: true | undefined): Promise<LogItem> {
+  async #itemOf(spooled: Spooled, collectable: true | undefined): Promise<LogItem> {
     const { digest } = spooled;
     const { hash, size } = digest;
     if (spooled.kind === 'packed') {
-      return { entry: { kind: 'packed', hash, size, part }, record: packedBlobRecord(hash, spooled.bytes, part) };
+      return {
+        entry: { kind: 'packed', hash, size, collectable },
+        record: packedBlobRecord(hash, spooled.bytes, collectable),
+      };
     }
     const { file, checksums } = spooled;
     if (size <= limits.sharedObjectBlobBytesMax) {
       const bytes = new Uint8Array(size);
       await file.read(bytes, 0);
-      return { entry: { kind: 'packed', hash, size, part }, record: packedBlobRecord(hash, bytes, part) };
+      return { entry: { kind: 'packed', hash, size, collectable }, record: packedBlobRecord(hash, bytes, collectable) };
     }
     assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
     const { session, objects } = this.#deps;
@@ -323,7 +326,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         yield piece;
       }
     });
-    return { entry: { kind: 'own', hash, size, part }, record: ownObjectRecord(digest, object, checksums) };
+    return { entry: { kind: 'own', hash, size, collectable }, record: ownObjectRecord(digest, object, checksums) };
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {

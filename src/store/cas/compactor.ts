@@ -194,9 +194,9 @@ export class Compactor {
     const reader = await this.#deps.log.openRecord(record.place, record.place.length);
     try {
       const payload = await reader.read({ start: 0, end: record.payloadBytes });
-      const { digest, part, note } = blob;
+      const { digest, collectable, note } = blob;
       if (blob.kind === 'large') return largeBlobRecord(digest, { ...blob, unsynced: false }, payload);
-      return note ? noteRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, part);
+      return note ? noteRecord(digest.hash, payload) : packedBlobRecord(digest.hash, payload, collectable);
     } finally {
       await reader.close();
     }

@@ -20,13 +20,13 @@ import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
-import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition, RecordPlace } from '../../lib/log/record.js';
 import { BlobDeletions, type BlobDeletionsDeps } from './blob-deletions.js';
 import type { Spared } from './exempt-blobs.js';
 import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
-import { LocalNotes } from './key-records/local-key-records.js';
+import { LocalKeyRecords } from './key-records/local-key-records.js';
 import type { SharedChange, StoreShare } from './main-thread-store.js';
 import { quarantine } from './quarantine.js';
 import type { BlobRow, ShardBuffer } from './rows/blob-table.js';
@@ -51,7 +51,7 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
 }
 
 export class LocalStore implements BlobStore {
-  readonly notes: LocalNotes;
+  readonly keyRecords: LocalKeyRecords;
   readonly #commits: BlobCommits;
   readonly #deletions: BlobDeletions;
   readonly #turns = new TurnBudget(limits.writeSliceCountMax);
@@ -82,7 +82,7 @@ export class LocalStore implements BlobStore {
       whenStored: (hash, callback) => this.#whenStored(hash, callback),
       existed: (digest) => this.#commits.result(digest, true),
     };
-    this.notes = new LocalNotes({
+    this.keyRecords = new LocalKeyRecords({
       ...{ ...deps, commits: this.commits },
       places: {
         ...this.#places,
@@ -115,7 +115,7 @@ export class LocalStore implements BlobStore {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const stats = await this.#deps.catalog.stat(hashes, options);
     for (let index = 0; index < stats.length; index++) {
       if (stats[index] === undefined && isEmptyBlob(hashes[index]!)) stats[index] = { size: 0 };
@@ -133,7 +133,7 @@ export class LocalStore implements BlobStore {
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     this.#deps.syncFailure.refuseWrites();
     return this.#tracked(this.#write(source, options));
   }
@@ -154,38 +154,39 @@ export class LocalStore implements BlobStore {
 
   async #writeMany(
     blobs: readonly NamedBlob[],
-    { signal, part, copiesMin }: WriteManyOptions = {},
+    { signal, collectable, copiesMin }: WriteManyOptions = {},
     areVerified: boolean,
   ): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, { copiesMin });
+    refuseMoreReplicas(1, { copiesMin });
     const deps = {
       ...this.#deps,
       commits: this.commits,
       turns: this.#turns,
       signal,
-      part,
+      collectable,
       areVerified,
-      appear: (digest: Digest, place: RecordPlace) => this.#commits.appear(digest, place, { large: false, part }),
-      writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, part }),
+      appear: (digest: Digest, place: RecordPlace) =>
+        this.#commits.appear(digest, place, { large: false, collectable }),
+      writeOne: ({ digest, bytes }: NamedBlob) => this.#write(bytes, { expect: digest, signal, collectable }),
     };
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const write = async () => {
-      if (part) await this.#deps.allow('parts');
+      if (collectable) await this.#deps.allow('parts');
       return new BatchWriter(deps, blobs).run();
     };
-    return this.#tracked(this.#lookForRoom(bytes, write));
+    return this.#tracked(this.#checkFreeSpace(bytes, write));
   }
 
   #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     const bytes = source instanceof Uint8Array ? source.length : (options.expect?.size ?? options.size ?? 0);
-    return this.#lookForRoom(bytes, () => writeSource(this.#committer, this.#deps.files.temporary, source, options));
+    return this.#checkFreeSpace(bytes, () => writeSource(this.#committer, this.#deps.files.temporary, source, options));
   }
 
   /** If the disk was full, first finds out whether it has room again; a store of limited size lets other blobs go. */
-  #lookForRoom<T>(bytes: number, write: () => Promise<T>): Promise<T> {
+  #checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T> {
     const { reserve, quota } = this.#deps;
-    const making = reserve.isFull ? reserve.refill() : quota?.makeRoom(bytes);
+    const making = reserve.isFull ? reserve.refill() : quota?.makeSpace(bytes);
     return making === undefined ? write() : making.then(write);
   }
 
@@ -201,14 +202,14 @@ export class LocalStore implements BlobStore {
     if (this.#closing === undefined) await this.#tracked(quarantine(this.#deps, hash, copy, err));
   }
 
-  delete(hashes: readonly BlobHash[], { partsOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
-    const spares = ({ note, part }: BlobRow) => note === true || (partsOnly === true && !part);
+  delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
+    const spares = ({ note, collectable }: BlobRow) => note === true || (collectableOnly === true && !collectable);
     return this.#delete(hashes, { spares, isHeld });
   }
 
   /** Deletes those of the blobs that are kept for their own sake, and that the quota can do without. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    const spares = ({ note, part }: BlobRow) => note === true || part === true;
+    const spares = ({ note, collectable }: BlobRow) => note === true || collectable === true;
     return this.#delete(hashes, { spares, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
   }
 
@@ -253,8 +254,8 @@ export class LocalStore implements BlobStore {
 
   /** Bytes of all blobs and notes. */
   get liveBytes(): number {
-    const { bytes, noteBytes } = this.#deps.catalog.usage;
-    return bytes + noteBytes;
+    const { bytes, keyRecordBytes } = this.#deps.catalog.usage;
+    return bytes + keyRecordBytes;
   }
 
   /** Whether the blob is there at this moment, damaged or not. */
@@ -274,7 +275,7 @@ export class LocalStore implements BlobStore {
   }
 
   /** Gives up the disk reserve, for writes that cannot wait. */
-  makeRoom(): Promise<void> {
+  makeSpace(): Promise<void> {
     return this.#deps.reserve.lend();
   }
 
@@ -303,7 +304,7 @@ export class LocalStore implements BlobStore {
       return commit;
     };
     const owner = serveThreads({
-      ...{ ...this.#deps, store: this, notes: this.notes },
+      ...{ ...this.#deps, store: this, keyRecords: this.keyRecords },
       refuseWhenClosed: () => this.#refuseWhenClosed(),
       commit: (spooled, options) => counted(this.#tracked(spooled.then((it) => this.#commits.commit(it, options)))),
       commitMany: (blobs, options) => counted(this.#writeMany(blobs, options, true)),

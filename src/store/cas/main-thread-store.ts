@@ -14,7 +14,7 @@ import type {
 } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
-import type { Note } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';
 
@@ -43,14 +43,14 @@ export interface SharedDeps {
 /** A store as it is shared with one thread. */
 export interface StoreShare {
   readonly deps: SharedDeps;
-  readonly owner: StoreOwner;
+  readonly owner: MainThreadStore;
   /** Call it when the thread has died. Waits for the commits that the thread requested, and removes its temporary files. */
   end(): Promise<void>;
 }
 
-export type CommitOptions = Pick<WriteOptions, 'part'>;
+export type CommitOptions = Pick<WriteOptions, 'collectable'>;
 
-export interface StoreOwner {
+export interface MainThreadStore {
   /** For each blob, in order: its current row, or undefined if there is no such blob. */
   find(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]>;
   /**
@@ -68,8 +68,8 @@ export interface StoreOwner {
   list(options: ListOptions): Promise<Digest[]>;
   usage(): Promise<StoreUsage>;
   /** Finds out whether a full disk has room again. If it has, all threads are told. */
-  lookForRoom(): Promise<void>;
-  /** As `NoteStore.write` and `NoteStore.written`. */
-  writeNotes(notes: readonly Note[]): Promise<void>;
-  noteWritten(key: BlobHash, signal: AbortSignal): Promise<void>;
+  checkFreeSpace(): Promise<void>;
+  /** As `KeyRecordStore.write` and `KeyRecordStore.written`. */
+  writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
+  keyRecordWritten(key: BlobHash, signal: AbortSignal): Promise<void>;
 }

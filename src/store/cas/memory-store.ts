@@ -21,14 +21,14 @@ import { assert, CairnError } from '../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../base/expected-blob.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
-import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { writeEach } from '../../base/write-each.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 
 interface Held {
   readonly digest: Digest;
   readonly bytes: Uint8Array;
-  readonly part?: true | undefined;
+  readonly collectable?: true | undefined;
 }
 
 const emptyHex = hashHex(emptyDigest.hash);
@@ -50,10 +50,10 @@ export class MemoryStore implements BlobStore {
 
   async stat(hashes: readonly BlobHash[], { kept, copiesMin }: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, { copiesMin });
+    refuseMoreReplicas(1, { copiesMin });
     return hashes.map((hash) => {
       const held = this.#find(hash);
-      return held === undefined || (kept && held.part) ? undefined : { size: held.digest.size };
+      return held === undefined || (kept && held.collectable) ? undefined : { size: held.digest.size };
     });
   }
 
@@ -65,7 +65,7 @@ export class MemoryStore implements BlobStore {
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const write = this.#write(source, options);
     this.#writes.add(write);
     try {
@@ -80,27 +80,29 @@ export class MemoryStore implements BlobStore {
     return writeEach(this, blobs, options);
   }
 
-  async #write(source: BlobSource, { expect, signal, part }: WriteOptions): Promise<WriteResult> {
+  async #write(source: BlobSource, { expect, signal, collectable }: WriteOptions): Promise<WriteResult> {
     const bytes = await collect(source, expect, signal);
     const digest = digestBlob(bytes);
     checkExpected(expect, digest);
     refuseWhenCanceled(signal);
     const held = this.#find(digest.hash);
-    const existed = held !== undefined && (part || !held.part) === true;
-    if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, part });
+    const existed = held !== undefined && (collectable || !held.collectable) === true;
+    if (!existed) this.#blobs.set(hashHex(digest.hash), { digest, bytes, collectable });
     return { digest, existed, durability: 'memory' };
   }
 
-  async delete(hashes: readonly BlobHash[], { partsOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
+  async delete(hashes: readonly BlobHash[], { collectableOnly, isHeld }: DeleteOptions = {}): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    const mayGo = (hash: BlobHash) => (!partsOnly || this.#find(hash)?.part === true) && !isHeld?.(hash);
+    const mayGo = (hash: BlobHash) => (!collectableOnly || this.#find(hash)?.collectable === true) && !isHeld?.(hash);
     return hashes.map((hash) => mayGo(hash) && this.#blobs.delete(hashHex(hash)));
   }
 
-  async list({ after, limit, partsOnly }: ListOptions): Promise<Digest[]> {
+  async list({ after, limit, collectableOnly }: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
     const from = after === undefined ? '' : hashHex(after);
-    const later = [...this.#blobs].filter(([hex, { part }]) => hex > from && (part || !partsOnly)).sort();
+    const later = [...this.#blobs]
+      .filter(([hex, { collectable }]) => hex > from && (collectable || !collectableOnly))
+      .sort();
     return later.slice(0, limit).map(([, { digest }]) => digest);
   }
 

@@ -100,7 +100,7 @@ async function segmentBytesFor({ fs, directory, segmentBytesTarget, quota }: Loc
   const diskBytes = (await fs.space(directory)).totalBytes || Number.POSITIVE_INFINITY;
   const totalBytes = Math.min(diskBytes, quota?.bytesMax ?? diskBytes);
   if (totalBytes === Number.POSITIVE_INFINITY) return segmentBytesTarget;
-  const bytes = Math.max(limits.segmentBytesMin, Math.floor(totalBytes / limits.segmentDiskParts));
+  const bytes = Math.max(limits.segmentBytesMin, Math.floor(totalBytes / limits.segmentDiskDivisor));
   return Math.min(segmentBytesTarget, bytes);
 }
 

@@ -6,8 +6,8 @@ import { CairnError } from '../../base/errors.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import type { LogPosition } from '../../lib/log/record.js';
-import type { LocalNotes } from './key-records/local-key-records.js';
-import type { CommitOptions, StoreOwner } from './main-thread-store.js';
+import type { LocalKeyRecords } from './key-records/local-key-records.js';
+import type { CommitOptions, MainThreadStore } from './main-thread-store.js';
 import type { Catalog } from './rows/catalog.js';
 import type { Spooled } from './writes/spool.js';
 
@@ -16,7 +16,7 @@ export interface ServeThreadsDeps {
   readonly catalog: Catalog;
   readonly reserve: DiskReserve;
   readonly store: Pick<BlobStore, 'delete' | 'list' | 'usage'>;
-  readonly notes: LocalNotes;
+  readonly keyRecords: LocalKeyRecords;
   refuseWhenClosed(): void;
   /** Commits what another thread has spooled. The store stays open until that is done. */
   commit(spooled: Promise<Spooled>, options: CommitOptions): Promise<WriteResult>;
@@ -27,8 +27,8 @@ export interface ServeThreadsDeps {
   damaged(hash: BlobHash, copy: LogPosition, error: CairnError): Promise<void>;
 }
 
-export function serveThreads(deps: ServeThreadsDeps): StoreOwner {
-  const { fs, catalog, reserve, store, notes } = deps;
+export function serveThreads(deps: ServeThreadsDeps): MainThreadStore {
+  const { fs, catalog, reserve, store, keyRecords } = deps;
   return {
     async find(hashes) {
       deps.refuseWhenClosed();
@@ -55,9 +55,9 @@ export function serveThreads(deps: ServeThreadsDeps): StoreOwner {
     delete: (hashes, options) => store.delete(hashes, options),
     list: (options) => store.list(options),
     usage: () => store.usage(),
-    lookForRoom: () => reserve.refill(),
-    writeNotes: (some) => notes.write(some),
-    noteWritten: (key, signal) => notes.written(key, signal),
+    checkFreeSpace: () => reserve.refill(),
+    writeNotes: (some) => keyRecords.write(some),
+    keyRecordWritten: (key, signal) => keyRecords.written(key, signal),
   };
 }
 

@@ -4,7 +4,7 @@
 // has answered before, through whichever thread.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
-import { GatheredWrites } from '../../base/batched-writes.js';
+import { BatchedWrites } from '../../base/batched-writes.js';
 import type {
   BlobHandle,
   BlobSource,
@@ -23,10 +23,10 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkExpected } from '../../base/expected-blob.js';
-import type { NoteStore } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import { refuseMoreCopies } from '../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../base/replicas-min.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
 import { diskIsFull } from '../../lib/log/disk-reserve.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -35,8 +35,8 @@ import { openSharedLargeFile } from './files/large-files.js';
 import { type BlobPlaces, isEmptyBlob, openBlob, readBlobNow } from './files/open-blob.js';
 import { OpenLargeFiles } from './files/open-large-files.js';
 import { TemporaryFiles } from './files/temporary-files.js';
-import { SharedNotes } from './key-records/shared-key-records.js';
-import type { SharedChange, SharedDeps, StoreOwner } from './main-thread-store.js';
+import { SharedKeyRecords } from './key-records/shared-key-records.js';
+import type { MainThreadStore, SharedChange, SharedDeps } from './main-thread-store.js';
 import type { BlobRow } from './rows/blob-table.js';
 import { hiddenFlags, isHidden, unlessNote } from './rows/table-slot.js';
 import { TableView } from './rows/table-view.js';
@@ -45,7 +45,7 @@ import { type Committer, writeSource } from './writes/write-source.js';
 
 export interface SharedStoreDeps {
   readonly shared: SharedDeps;
-  readonly owner: StoreOwner;
+  readonly owner: MainThreadStore;
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
@@ -59,9 +59,9 @@ export class SharedStore implements BlobStore {
   readonly #temporary: TemporaryFiles;
   readonly #places: BlobPlaces;
   readonly #committer: Committer;
-  readonly #smallCommits: GatheredWrites;
-  readonly #smallParts: GatheredWrites;
-  readonly notes: NoteStore;
+  readonly #smallCommits: BatchedWrites;
+  readonly #smallParts: BatchedWrites;
+  readonly keyRecords: KeyRecordStore;
   readonly #underWay = new Set<Promise<unknown>>();
   #isFull: boolean;
   #closing: Promise<void> | undefined;
@@ -91,16 +91,16 @@ export class SharedStore implements BlobStore {
       damaged: (hash, row, error) => owner.damaged(hash, row, String(error)).catch(() => {}),
     };
     const notePlaces = { ...this.#places, find: (key: BlobHash) => this.#row(key) };
-    this.notes = new SharedNotes({ places: notePlaces, owner, clock });
-    this.#smallCommits = new GatheredWrites((blobs) => owner.commitMany(blobs, {}));
-    this.#smallParts = new GatheredWrites((blobs) => owner.commitMany(blobs, { part: true }));
+    this.keyRecords = new SharedKeyRecords({ places: notePlaces, owner, clock });
+    this.#smallCommits = new BatchedWrites((blobs) => owner.commitMany(blobs, {}));
+    this.#smallParts = new BatchedWrites((blobs) => owner.commitMany(blobs, { collectable: true }));
     this.#committer = {
       durability: shared.durability,
       commit: (spooled, options) => this.#commit(spooled, options),
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
         // Most uploads end before it is worth asking.
-        const cancel = clock.after(limits.sharedStoredQuestionMilliseconds, () => {
+        const cancel = clock.after(limits.sharedStoredPollMilliseconds, () => {
           stop = new AbortController();
           const { signal } = stop;
           // If the owner does not answer, the write goes on with what its own sender brings.
@@ -150,7 +150,7 @@ export class SharedStore implements BlobStore {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const unknown: number[] = [];
     const stats = this.#view.sizesOf(hashes, hiddenFlags(options)).map((size, index): BlobStat | undefined => {
       if (typeof size === 'number') return { size };
@@ -182,22 +182,22 @@ export class SharedStore implements BlobStore {
 
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     return this.#tracked(this.#write(source, options));
   }
 
   async #write(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
-    if (this.#isFull) await this.#deps.owner.lookForRoom();
+    if (this.#isFull) await this.#deps.owner.checkFreeSpace();
     return writeSource(this.#committer, this.#temporary, source, options);
   }
 
-  async #commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+  async #commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { owner } = this.#deps;
     const { digest } = spooled;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.#committer.existed(emptyDigest);
-      const smallCommits = part ? this.#smallParts : this.#smallCommits;
+      const smallCommits = collectable ? this.#smallParts : this.#smallCommits;
       if (spooled.kind === 'packed') return await smallCommits.write({ digest, bytes: spooled.bytes });
       await spooled.file.close();
     } catch (error) {
@@ -205,12 +205,12 @@ export class SharedStore implements BlobStore {
       throw error;
     }
     // From here on the file belongs to the owner, even if the commit fails.
-    return owner.commitLarge(digest, spooled.file.path, spooled.checksums, { part });
+    return owner.commitLarge(digest, spooled.file.path, spooled.checksums, { collectable });
   }
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    refuseMoreCopies(1, options);
+    refuseMoreReplicas(1, options);
     const refused = blobs.map((blob) => refusalOf(blob, options.signal));
     const good = blobs.filter((_blob, index) => refused[index] === undefined);
     const answers = good.length === 0 ? [] : await this.#tracked(this.#deps.owner.commitMany(good, options));

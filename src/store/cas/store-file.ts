@@ -37,7 +37,7 @@ const lockNote = /^(?:(\d{1,10})\n)?$/;
 const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
 const noBits = '00000000';
-const incompatibleBits = { parts: 1, notes: 2 } as const;
+const incompatibleBits = { parts: 1, keyRecords: 2 } as const;
 /** Kinds of records that the first version did not know. */
 export type NewerRecords = keyof typeof incompatibleBits;
 
@@ -195,7 +195,7 @@ function parseStoreText(text: string, path: string): string {
     return value;
   };
   if (Number(field('format', '\\d{1,9}')) > formatVersion) throw newer();
-  const known = incompatibleBits.parts | incompatibleBits.notes;
+  const known = incompatibleBits.parts | incompatibleBits.keyRecords;
   if ((Number.parseInt(field('incompatible', '[0-9a-f]{8}'), 16) & ~known) !== 0) throw newer();
   // A store always writes, so a directory that it may only read is of no use.
   if (field('read-only', '[0-9a-f]{8}') !== noBits) throw newer();

@@ -8,18 +8,18 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../../base/async/background-time.js';
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
-import { Places } from '../../base/async/semaphore.js';
+import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { CollectionFailures } from './collection-failures.js';
-import type { MetadataWitness } from './known-metadata.js';
+import type { MetadataRollbackGuard } from './known-metadata.js';
 import { PassedMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
-import type { Need } from './root.js';
-import { Pace } from './throttle.js';
+import type { Referrer } from './root.js';
+import { Throttle } from './throttle.js';
 
 export interface Collected {
   readonly blobs: number;
@@ -31,12 +31,12 @@ export interface CollectorDeps {
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
-  readonly witness: Pick<MetadataWitness, 'trust'> & {
-    /** Like `MetadataWitness.check`. Awaits `rest` now and then if it takes long. */
+  readonly witness: Pick<MetadataRollbackGuard, 'trust'> & {
+    /** Like `MetadataRollbackGuard.check`. Awaits `rest` now and then if it takes long. */
     check(rest: () => Promise<void>): Promise<void>;
   };
   /** Whether it falls to this server to look at all parts now and then, as it does to one of those that share them. */
-  looksAtAll(): boolean;
+  scansAll(): boolean;
   /** The metadata is not trusted, which has its own report. Collections fail until an operator acts. */
   isSuspended(): boolean;
   readonly onCollected: (collected: Collected) => void;
@@ -58,11 +58,11 @@ const nothing: Collected = { blobs: 0, bytes: 0 };
 export class Collector {
   readonly #deps: CollectorDeps;
   /** Needs that ended, and whose parts were not looked at yet. */
-  #ended: Need[] = [];
+  #ended: Referrer[] = [];
   /** More needs ended than are remembered one by one. */
   #isAllDue = false;
   /** One collection at a time. */
-  readonly #turns = new Places(1);
+  readonly #turns = new Semaphore(1);
   /** Of `collectAll`, who wait for their turn or for its end. */
   #callersCount = 0;
   readonly #failures: CollectionFailures;
@@ -87,7 +87,7 @@ export class Collector {
 
   #collectAllAfter(milliseconds: number): void {
     this.#cancelAll = this.#deps.clock.after(milliseconds, () => {
-      const looking = this.#deps.looksAtAll()
+      const looking = this.#deps.scansAll()
         ? this.#inBackground(() => this.#lookAtAll(limits.backgroundRestMillisecondsMax))
         : Promise.resolve();
       void looking.then(() => {
@@ -97,9 +97,9 @@ export class Collector {
   }
 
   /** Has the parts looked at that something needed until now. */
-  letGo(need: Need): void {
+  release(need: Referrer): void {
     if (this.#isClosed) return;
-    if (this.#ended.length < limits.endedNeedsCountMax) this.#ended.push(need);
+    if (this.#ended.length < limits.releasedRootsCountMax) this.#ended.push(need);
     else this.#isAllDue = true;
     this.#lookSoon(limits.collectionDelayMilliseconds);
   }
@@ -169,10 +169,10 @@ export class Collector {
     try {
       for (let parts = new Map<string, BlobHash>(), next = 0; next < ended.length; parts = new Map()) {
         const marks = new PassedMarks((hash) => {
-          if (parts.size < limits.partsRememberedCountMax) parts.set(hashKey(hash), hash);
+          if (parts.size < limits.gcCandidatesCountMax) parts.set(hashKey(hash), hash);
           else this.#isAllDue = true;
         });
-        while (next < ended.length && parts.size < limits.collectedAtOnceCountMax) {
+        while (next < ended.length && parts.size < limits.gcBatchCountMax) {
           const isWhole = await ended[next++]!.mark(marks);
           // What lies below a missing node is found when all parts are looked at. If such a look has just deleted the node, it may have
           // passed the others.
@@ -182,7 +182,7 @@ export class Collector {
       }
       return collected;
     } catch (error) {
-      this.#ended = [...ended, ...this.#ended].slice(0, limits.endedNeedsCountMax);
+      this.#ended = [...ended, ...this.#ended].slice(0, limits.releasedRootsCountMax);
       throw error;
     }
   }
@@ -214,8 +214,8 @@ export class Collector {
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
-      const limit = limits.collectedAtOnceCountMax;
-      const parts = await store.list({ partsOnly: true, everywhere: true, after, limit });
+      const limit = limits.gcBatchCountMax;
+      const parts = await store.list({ collectableOnly: true, everywhere: true, after, limit });
       collected = sum(collected, await this.#sweep(parts, rest));
       // In a large store this takes long, and who deletes something now wants the space soon.
       if (this.#ended.length > 0) collected = sum(collected, await this.#collectEnded(true, signal));
@@ -228,8 +228,8 @@ export class Collector {
 
   async #collect(hashes: readonly BlobHash[], rest: Resting): Promise<Collected> {
     let collected = nothing;
-    for (let at = 0; at < hashes.length; at += limits.collectedAtOnceCountMax) {
-      const step = hashes.slice(at, at + limits.collectedAtOnceCountMax);
+    for (let at = 0; at < hashes.length; at += limits.gcBatchCountMax) {
+      const step = hashes.slice(at, at + limits.gcBatchCountMax);
       const stats = await this.#deps.store.stat(step);
       const parts = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
       collected = sum(collected, await this.#sweep(parts, rest));
@@ -251,7 +251,7 @@ export class Collector {
    * collection has to end.
    */
   #resting(restMax: number | undefined, signal?: AbortSignal): Resting {
-    const pace = new Pace(this.#deps.clock, this.#deps.background);
+    const pace = new Throttle(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'the collection was ended');
       refuseWhenCanceled(signal);

@@ -3,7 +3,7 @@
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';
-import type { Note } from '../../base/key-record-store.js';
+import type { KeyRecord } from '../../base/key-record-store.js';
 import { keyName } from '../../meta/keys.js';
 import type { KeyRange, KvStore } from '../../meta/kv.js';
 import type { Holder, RootKind } from './root.js';
@@ -39,7 +39,7 @@ export interface RootDeps {
 export interface StoreView {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   /** In order of keys. */
-  notes(): AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
+  keyRecords(): AsyncIterable<{ readonly key: Uint8Array; readonly value: Uint8Array }>;
   /** The blobs that are no parts. */
   standaloneBlobs(): AsyncIterable<Digest>;
 }
@@ -49,7 +49,7 @@ export interface Selection {
   readonly rows?: readonly KeyRange[];
   /** Each row is an item of its own, so the rows can be added to others in the same range. */
   readonly isSet?: true;
-  readonly notes?: readonly Note[];
+  readonly keyRecords?: readonly KeyRecord[];
   /** Besides those that the rows reference. */
   readonly blobs?: readonly BlobHash[];
 }

@@ -16,7 +16,7 @@ import type { Quota } from '../../base/quota.js';
 import type { Random } from '../../base/random.js';
 import type { Collected } from './collector.js';
 import type { HashSet } from './hash-set.js';
-import type { Promises } from './leases.js';
+import type { Leases } from './leases.js';
 import type { RetainingStore } from './retaining-store.js';
 
 /**
@@ -39,7 +39,7 @@ export interface EvictedStore extends Pick<BlobStore, 'list'> {
 }
 
 export interface EvictorDeps {
-  readonly promises: Promises;
+  readonly leases: Leases;
   readonly bytesMax: number;
   readonly clock: Pick<Clock, 'after'>;
   readonly random: Random;
@@ -53,7 +53,7 @@ interface Stores {
   /** Called before each round. Returns blobs that stay although no root needs them, and fails if nothing may be evicted. */
   protectedBlobs?(): Promise<ProtectedBlobs>;
   /** Evicts those of the parts that only evictable data references, and returns them. A store has such from before it was a cache. */
-  evictParts?(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  evictCollectable?(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Says what else than leases fills the cache, and what the operator can do; undefined if nothing is known to. */
   obstacle?(): string | undefined;
 }
@@ -91,10 +91,10 @@ export class Evictor implements Quota {
   }
 
   #look(): void {
-    const { promises, clock } = this.#deps;
-    if (this.isCrowded) void this.#makeRoom();
-    this.#cancel = clock.after(limits.evictionLookMilliseconds, () => {
-      promises.passSecond();
+    const { leases, clock } = this.#deps;
+    if (this.isCrowded) void this.#makeSpace();
+    this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
+      leases.passSecond();
       this.#look();
     });
   }
@@ -107,11 +107,11 @@ export class Evictor implements Quota {
   }
 
   want(hash: BlobHash): void {
-    this.#deps.promises.give([hash]);
+    this.#deps.leases.give([hash]);
   }
 
   isWanted(hash: BlobHash): boolean {
-    return this.#deps.promises.isRunning(hash);
+    return this.#deps.leases.isRunning(hash);
   }
 
   get isCrowded(): boolean {
@@ -123,17 +123,17 @@ export class Evictor implements Quota {
 
   /** Undefined while eviction keeps up. `isFull`: the blob that was refused last would still be refused. */
   get obstacle(): { readonly isFull: boolean; readonly error: Error | undefined } | undefined {
-    return this.isCrowded ? { isFull: !this.#hasRoom(this.#refusedBytes), error: this.#failure } : undefined;
+    return this.isCrowded ? { isFull: !this.#hasSpace(this.#refusedBytes), error: this.#failure } : undefined;
   }
 
-  makeRoom(bytes: number): Promise<void> | undefined {
-    return this.#hasRoom(bytes) ? undefined : this.#makeRoom();
+  makeSpace(bytes: number): Promise<void> | undefined {
+    return this.#hasSpace(bytes) ? undefined : this.#makeSpace();
   }
 
   take(bytes: number): void {
-    const hasRoom = this.#hasRoom(bytes);
-    this.#refusedBytes = hasRoom || bytes > fullPart * this.bytesMax ? 0 : bytes;
-    if (!hasRoom) throw this.#refusal(bytes);
+    const hasSpace = this.#hasSpace(bytes);
+    this.#refusedBytes = hasSpace || bytes > fullPart * this.bytesMax ? 0 : bytes;
+    if (!hasSpace) throw this.#refusal(bytes);
     this.#takenBytes += bytes;
   }
 
@@ -145,19 +145,19 @@ export class Evictor implements Quota {
     if (bytes > fullPart * this.bytesMax) {
       return new CairnError('too_large', `${bytes} bytes are more than this server keeps`);
     }
-    const seconds = Math.max(1, this.#hopelessUntil - this.#deps.promises.now);
+    const seconds = Math.max(1, this.#hopelessUntil - this.#deps.leases.now);
     const message = `the cache is full of blobs that were promised to stay: try again in ${seconds} s`;
     const obstacle = this.#stores?.obstacle?.();
     return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
   }
 
-  #hasRoom(bytes: number): boolean {
+  #hasSpace(bytes: number): boolean {
     const storedBytes = this.#stores === undefined ? 0 : this.#stores.store.liveBytes + this.#deadBytes;
     return storedBytes + this.#takenBytes + bytes <= fullPart * this.bytesMax;
   }
 
-  #makeRoom(): Promise<void> {
-    if (this.#isClosed || this.#deps.promises.now < this.#hopelessUntil) return Promise.resolve();
+  #makeSpace(): Promise<void> {
+    if (this.#isClosed || this.#deps.leases.now < this.#hopelessUntil) return Promise.resolve();
     this.#round ??= this.#evict(this.#stores!)
       .then(
         () => {
@@ -176,15 +176,15 @@ export class Evictor implements Quota {
 
   async #evict(stores: Stores): Promise<void> {
     const { store } = stores;
-    const { promises, onEvicted } = this.#deps;
+    const { leases, onEvicted } = this.#deps;
     if (!this.#isLow(store)) {
       const kept = await stores.protectedBlobs?.();
       const first = await this.#evictUntil(stores, kept, await this.#estimateEnd(store));
       // The sample may have misled.
-      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, kept, promises.now);
+      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, kept, leases.now);
       const evicted = { blobs: first.blobs + rest.blobs, bytes: first.bytes + rest.bytes };
       if (evicted.blobs > 0) onEvicted(evicted);
-      if (!this.#isLow(store)) this.#hopelessUntil = promises.now + limits.evictionPauseSeconds;
+      if (!this.#isLow(store)) this.#hopelessUntil = leases.now + limits.evictionPauseSeconds;
     }
     await store.compact();
     this.#deadBytes = store.deadBytes();
@@ -196,25 +196,25 @@ export class Evictor implements Quota {
 
   /** The end of promises up to which blobs have to go, so that there is room enough. */
   async #estimateEnd(store: EvictedStore): Promise<number> {
-    const { promises, random } = this.#deps;
+    const { leases, random } = this.#deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
       const after = toHash(random.bytes(32));
       sample.push(...(await store.list({ after, limit: limits.evictionSampleBlobsCount })));
     }
-    const byEnd = sample.map(({ hash, size }) => ({ end: promises.endOf(hash), size })).sort((a, b) => a.end - b.end);
+    const byEnd = sample.map(({ hash, size }) => ({ end: leases.endOf(hash), size })).sort((a, b) => a.end - b.end);
     const all = byEnd.reduce((sum, { size }) => sum + size, 0);
     let left = all * (1 - (lowPart * this.bytesMax) / store.liveBytes);
     const last = byEnd.find(({ size }) => {
       left -= size;
       return left <= 0;
     });
-    return Math.min(promises.now, last?.end ?? promises.now);
+    return Math.min(leases.now, last?.end ?? leases.now);
   }
 
   /** Evicts what was promised until then or less, once around the store, or until that has room enough. */
   async #evictUntil(
-    { store, retaining, evictParts }: Stores,
+    { store, retaining, evictCollectable }: Stores,
     kept: ProtectedBlobs | undefined,
     end: number,
   ): Promise<Collected> {
@@ -222,24 +222,24 @@ export class Evictor implements Quota {
     let { blobs, bytes } = nothing;
     let isSecondHalf = start === undefined;
     for (;;) {
-      const page = await store.list({ after: this.#cursor, limit: limits.collectedAtOnceCountMax });
-      const old = page.filter(({ hash }) => this.#deps.promises.endOf(hash) <= end && !kept?.has(hash));
+      const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax });
+      const old = page.filter(({ hash }) => this.#deps.leases.endOf(hash) <= end && !kept?.has(hash));
       const hashes = old.map(({ hash }) => hash);
-      const cause = { unusedSeconds: this.#deps.promises.now - end };
+      const cause = { unusedSeconds: this.#deps.leases.now - end };
       const gone = new Set(
         (await retaining.sweep(hashes, { remove: (unneeded) => store.evict(unneeded), cause, evicts: true })).map(
           hashKey,
         ),
       );
-      if (evictParts !== undefined && gone.size < old.length) {
+      if (evictCollectable !== undefined && gone.size < old.length) {
         const isOld = new Set(hashes.map(hashKey));
-        const parts = await store.list({ after: this.#cursor, limit: page.length, partsOnly: true });
+        const parts = await store.list({ after: this.#cursor, limit: page.length, collectableOnly: true });
         const oldParts = parts.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
-        for (const hash of await evictParts(oldParts)) gone.add(hashKey(hash));
+        for (const hash of await evictCollectable(oldParts)) gone.add(hashKey(hash));
       }
       blobs += gone.size;
       for (const { hash, size } of old) if (gone.has(hashKey(hash))) bytes += size;
-      this.#cursor = page.length < limits.collectedAtOnceCountMax ? undefined : page.at(-1)!.hash;
+      this.#cursor = page.length < limits.gcBatchCountMax ? undefined : page.at(-1)!.hash;
       const isAround = isSecondHalf && (this.#cursor === undefined || isBehind(this.#cursor, start));
       if (isAround || this.#isLow(store)) return { blobs, bytes };
       if (this.#cursor === undefined) isSecondHalf = true;

@@ -7,8 +7,8 @@ import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '..
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
-import type { RootTurns } from './gc-barrier.js';
-import type { NeededBlobs } from './reachability.js';
+import type { GcBarrier } from './gc-barrier.js';
+import type { Reachability } from './reachability.js';
 import type { Root } from './root.js';
 import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
 
@@ -16,7 +16,7 @@ interface Deletion {
   readonly hashes: readonly BlobHash[];
   readonly force: boolean;
   /** Leaves blobs alone that are kept for their own sake. */
-  readonly partsOnly?: true | undefined;
+  readonly collectableOnly?: true | undefined;
   /** Only checks whether the deletion would be refused, and deletes nothing. */
   readonly isQuestion: boolean;
   /** How often it was tried before, and what that has deleted, by `hashKey`. */
@@ -27,9 +27,9 @@ interface Deletion {
 
 export interface OrderedDeletionsDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open' | 'delete'>;
-  readonly needed: Pick<NeededBlobs, 'find'>;
+  readonly needed: Pick<Reachability, 'find'>;
   readonly clock: Pick<Clock, 'after'>;
-  readonly turns: RootTurns;
+  readonly turns: GcBarrier;
   readonly epoch: DeletionEpoch;
   /** Undefined as long as this server alone has the blobs. */
   readonly shared: () => SharedBlobs | undefined;
@@ -86,7 +86,9 @@ export class OrderedDeletions {
     const allowed = await this.#refuseNeeded(possible);
     const wanted = allowed.filter(({ isQuestion, hashes }) => !isQuestion && hashes.length > 0);
     for (const { resolve } of allowed.filter((deletion) => !wanted.includes(deletion))) resolve([]);
-    const agreed = !shared?.takesOrders ? [] : wanted.filter(({ force, partsOnly }) => !force && !partsOnly);
+    const agreed = !shared?.takesOrders
+      ? []
+      : wanted.filter(({ force, collectableOnly }) => !force && !collectableOnly);
     const others = wanted.filter((deletion) => !agreed.includes(deletion));
     if (shared !== undefined && agreed.length > 0) await this.#deleteAgreed(shared, agreed);
     if (others.length === 0) return;
@@ -138,8 +140,8 @@ export class OrderedDeletions {
 
   async #deleteNow(deletions: readonly Deletion[]): Promise<void> {
     await Promise.all(
-      deletions.map(({ hashes, partsOnly, resolve, reject }) =>
-        this.#deps.store.delete(hashes, { partsOnly }).then(resolve, reject),
+      deletions.map(({ hashes, collectableOnly, resolve, reject }) =>
+        this.#deps.store.delete(hashes, { collectableOnly }).then(resolve, reject),
       ),
     );
   }
@@ -187,7 +189,7 @@ export class OrderedDeletions {
 
   /**
    * Looks up again before the metadata drops its history of changes: as long as that reaches
-   * back to the last look-up, `NeededBlobs` reads only the changes instead of all roots.
+   * back to the last look-up, `Reachability` reads only the changes instead of all roots.
    */
   followSoon(): void {
     this.#stopFollowing();

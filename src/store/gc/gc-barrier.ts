@@ -6,11 +6,11 @@ import { type BlobHash, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { type DeletionEpoch, EpochOver, type RootWriter } from './deletion-epoch.js';
 
-export class RootTurns {
+export class GcBarrier {
   readonly #epoch: DeletionEpoch;
   readonly #onSpared: (parts: readonly BlobHash[]) => void;
   #deletedCount = 0;
-  /** Set while blobs are being deleted; resolves when `storing` may go on. */
+  /** Set while blobs are being deleted; resolves when `commitRoot` may go on. */
   #held: Promise<void> | undefined;
   readonly #underWay = new Set<Promise<unknown>>();
   /** How many roots are stored that other servers' deletions have held up. */
@@ -31,7 +31,7 @@ export class RootTurns {
   }
 
   /** See `Retention`. */
-  async storing<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
+  async commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
     let lookedAt = this.deletedCount;
     await look();
     while (this.#held !== undefined) await this.#held;
@@ -78,8 +78,8 @@ export class RootTurns {
   spare(parts: readonly BlobHash[]): boolean {
     if (this.#heldUpCount === 0) return false;
     // Any others are found when all parts are looked at.
-    const room = limits.partsRememberedCountMax - this.#spared.size;
-    for (const part of parts.slice(0, room)) this.#spared.set(hashKey(part), part);
+    const room = limits.gcCandidatesCountMax - this.#spared.size;
+    for (const collectable of parts.slice(0, room)) this.#spared.set(hashKey(collectable), collectable);
     return true;
   }
 

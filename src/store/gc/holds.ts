@@ -8,7 +8,7 @@
 
 import { type BlobHash, hashKey, hashOfKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import type { Need } from './root.js';
+import type { Referrer } from './root.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
 /** Memory of all threads. */
@@ -19,7 +19,7 @@ export interface SharedHolds {
 }
 
 /** Takes up little memory until there are holds. */
-export function shareHolds(cellsCount: number = limits.promiseCellsCount): SharedHolds {
+export function shareHolds(cellsCount: number = limits.leaseCellsCount): SharedHolds {
   const latest = new Int32Array(new SharedArrayBuffer(4));
   return { latest, cells: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)) };
 }
@@ -33,9 +33,9 @@ export function holdParts({ latest, cells }: SharedHolds, hashes: readonly BlobH
 }
 
 /** For the thread that owns the store. */
-export class PartHolds {
+export class Holds {
   readonly #shared: SharedHolds;
-  readonly #letGo: (need: Need) => void;
+  readonly #release: (need: Referrer) => void;
   /** Numbers of the holds that go on, the oldest first. */
   readonly #open = new Set<number>();
   /** Those of them that hold all parts, also those that nobody asks for. */
@@ -43,10 +43,10 @@ export class PartHolds {
   /** Keys of parts that would have been collected but for a hold. */
   #refused = new Set<string>();
 
-  /** `letGo` has parts looked at again that were held for longer than they were needed. */
-  constructor(shared: SharedHolds, letGo: (need: Need) => void) {
+  /** `release` has parts looked at again that were held for longer than they were needed. */
+  constructor(shared: SharedHolds, release: (need: Referrer) => void) {
     this.#shared = shared;
-    this.#letGo = letGo;
+    this.#release = release;
   }
 
   /** Returns the function that ends the hold. `ofAll`: of all parts that there are, as whoever copies everything needs it. */
@@ -61,13 +61,13 @@ export class PartHolds {
     };
   }
 
-  isHeld(part: BlobHash): boolean {
+  isHeld(collectable: BlobHash): boolean {
     const [oldest] = this.#open;
     const { cells } = this.#shared;
     if (oldest === undefined) return false;
-    if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(part, cells)) < oldest) return false;
+    if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(collectable, cells)) < oldest) return false;
     // Any others are found when all parts are looked at.
-    if (this.#refused.size < limits.partsRememberedCountMax) this.#refused.add(hashKey(part));
+    if (this.#refused.size < limits.gcCandidatesCountMax) this.#refused.add(hashKey(collectable));
     return true;
   }
 
@@ -75,7 +75,7 @@ export class PartHolds {
     const refused = this.#refused;
     if (refused.size === 0) return;
     this.#refused = new Set();
-    this.#letGo({
+    this.#release({
       async mark(marks) {
         for (const key of refused) marks.add(hashOfKey(key));
         return true;

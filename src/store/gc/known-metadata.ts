@@ -12,28 +12,32 @@ export interface KnownMetadata {
 }
 
 /** Where it is remembered. One call at a time. */
-export interface KnownMetadataPlace {
+export interface KnownMetadataStorage {
   /** Undefined before the first `write`. */
   read(): Promise<KnownMetadata | undefined>;
   /** `isUsual`: it says nothing new, so that a place where writes cost money may pass over it for a while. */
   write(known: KnownMetadata, isUsual?: true): Promise<void>;
 }
 
-/** Has nothing be collected from now on, until `MetadataWitness.trust` is called. */
-export async function distrustMetadata(place: KnownMetadataPlace): Promise<void> {
+/** Has nothing be collected from now on, until `MetadataRollbackGuard.trust` is called. */
+export async function distrustMetadata(place: KnownMetadataStorage): Promise<void> {
   const known = await place.read().catch(() => undefined);
   await place.write({ id: known?.id ?? 'lost', revision: Number.MAX_SAFE_INTEGER });
 }
 
-export class MetadataWitness {
+export class MetadataRollbackGuard {
   readonly #kv: Pick<KvStore, 'range'>;
   readonly #id: string;
-  readonly #place: KnownMetadataPlace;
+  readonly #place: KnownMetadataStorage;
   #refusal: CairnError | undefined;
   #isRefusalRecorded = false;
   #trustCount = 0;
 
-  constructor(deps: { readonly kv: Pick<KvStore, 'range'>; readonly id: string; readonly place: KnownMetadataPlace }) {
+  constructor(deps: {
+    readonly kv: Pick<KvStore, 'range'>;
+    readonly id: string;
+    readonly place: KnownMetadataStorage;
+  }) {
     this.#kv = deps.kv;
     this.#id = deps.id;
     this.#place = deps.place;

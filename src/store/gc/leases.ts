@@ -10,7 +10,7 @@ import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
-export interface SharedPromises {
+export interface SharedLeases {
   /** How long a promise lasts. */
   readonly seconds: number;
   /** The time, in seconds since an arbitrary start, or some that took longer. */
@@ -20,16 +20,16 @@ export interface SharedPromises {
 }
 
 /** What an earlier process may have promised is not known, so no blob goes before one promise has passed. */
-export function sharePromises(seconds: number, cellsCount: number = limits.promiseCellsCount): SharedPromises {
+export function shareLeases(seconds: number, cellsCount: number = limits.leaseCellsCount): SharedLeases {
   const now = new Int32Array(new SharedArrayBuffer(4));
   const cells = new Uint32Array(new SharedArrayBuffer(4 * cellsCount)).fill(seconds);
   return { seconds, now, cells };
 }
 
-export class Promises {
-  readonly #shared: SharedPromises;
+export class Leases {
+  readonly #shared: SharedLeases;
 
-  constructor(shared: SharedPromises) {
+  constructor(shared: SharedLeases) {
     this.#shared = shared;
   }
 

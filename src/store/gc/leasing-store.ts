@@ -15,44 +15,44 @@ import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { holdParts, type SharedHolds } from './holds.js';
-import type { Promises } from './leases.js';
+import type { Leases } from './leases.js';
 
-export interface PromisingStoreDeps {
+export interface LeasingStoreDeps {
   readonly store: BlobStore;
   /** Undefined where blobs stay until they are deleted. */
-  readonly promises: Promises | undefined;
+  readonly leases: Leases | undefined;
   readonly holds: SharedHolds;
 }
 
-export class PromisingStore extends ForwardingStore {
-  readonly #promises: Promises | undefined;
+export class LeasingStore extends ForwardingStore {
+  readonly #leases: Leases | undefined;
   readonly #holds: SharedHolds;
 
-  constructor({ store, promises, holds }: PromisingStoreDeps) {
+  constructor({ store, leases, holds }: LeasingStoreDeps) {
     super(store);
-    this.#promises = promises;
+    this.#leases = leases;
     this.#holds = holds;
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     // Others only look, and do not rely on the answer.
-    if (options?.kept || options?.held) this.#promises?.give(hashes);
+    if (options?.kept || options?.held) this.#leases?.give(hashes);
     if (options?.held) holdParts(this.#holds, hashes);
     return super.stat(hashes, options);
   }
 
   override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#promises?.give([hash]);
+    this.#leases?.give([hash]);
     return super.open(hash);
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    this.#promises?.give([hash]);
+    this.#leases?.give([hash]);
     return super.readNow(hash, target);
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    if (options?.part) {
+    if (options?.collectable) {
       const hashes = blobs.map(({ digest }) => digest.hash);
       holdParts(this.#holds, hashes);
     }

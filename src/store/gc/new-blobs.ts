@@ -5,19 +5,19 @@ import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import type { Retention } from './retaining-store.js';
 
-export interface NewPartsDeps {
+export interface NewBlobsDeps {
   readonly store: BlobStore;
   readonly retention: Retention;
 }
 
-export class NewParts {
-  readonly #deps: NewPartsDeps;
+export class NewBlobs {
+  readonly #deps: NewBlobsDeps;
   readonly #stored: BlobHash[] = [];
   readonly #deletedCount: number;
   /** To be called when a row names the parts, or none will. */
   readonly release: () => void;
 
-  constructor(deps: NewPartsDeps) {
+  constructor(deps: NewBlobsDeps) {
     this.#deps = deps;
     this.#deletedCount = deps.retention.deletedCount;
     this.release = deps.retention.hold({
@@ -31,7 +31,7 @@ export class NewParts {
   async write(source: BlobSource, options: Pick<WriteOptions, 'expect' | 'signal'>): Promise<Digest> {
     // From before it is stored, so that there is no moment in which nothing needs it.
     if (options.expect !== undefined) this.#stored.push(options.expect.hash);
-    const { digest } = await this.#deps.store.write(source, { ...options, part: true });
+    const { digest } = await this.#deps.store.write(source, { ...options, collectable: true });
     if (options.expect === undefined) this.#stored.push(digest.hash);
     return digest;
   }

@@ -83,7 +83,7 @@ class MarkedGroups {
   }
 }
 
-export interface NeededBlobsDeps {
+export interface ReachabilityDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   /** Every kind of root there is. */
@@ -109,7 +109,7 @@ class Search {
   }
 }
 
-export class NeededBlobs {
+export class Reachability {
   readonly #kv: KvStore;
   readonly #clock: Clock;
   readonly #kinds: readonly RootKind[];
@@ -118,7 +118,7 @@ export class NeededBlobs {
   #revision: number | undefined;
   #isForgotten = false;
 
-  constructor({ kv, clock, kinds }: NeededBlobsDeps) {
+  constructor({ kv, clock, kinds }: ReachabilityDeps) {
     this.#kv = kv;
     this.#clock = clock;
     this.#kinds = kinds;
@@ -138,7 +138,7 @@ export class NeededBlobs {
   }
 
   /** Returns those of the blobs that no root needs. `failed_precondition` while a root cannot be read: it may need any blob. */
-  async findUnneeded(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
+  async findUnreachable(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
     const revision = await this.#bringUpToDate(rest);
     for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { rest });
     const unneeded: BlobHash[] = [];

@@ -1,8 +1,8 @@
 // A `BlobStore` that refuses to delete blobs that something needs, unless `force` is set: see `ordered-deletions.ts`.
 //
 // A blob must not be deleted while a row that needs it (a version of a file, a name of a tree) is being
-// stored. So each deletion looks up twice what is needed: first while `storing` goes on, since that may take
-// long, then again, for what has changed since, while `storing` waits: see `root-turns.ts`.
+// stored. So each deletion looks up twice what is needed: first while `commitRoot` goes on, since that may take
+// long, then again, for what has changed since, while `commitRoot` waits: see `root-turns.ts`.
 //
 // `sweep` deletes parts that nothing needs, in the same way. An upload under way needs parts that no row names
 // yet: it holds them, and where it comes across one that is just being swept, it waits to see whether that stays. Parts that
@@ -28,11 +28,11 @@ import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import { DeletionEpoch, type RootWriter } from './deletion-epoch.js';
 import { OrderedDeletions } from './explicit-deletes.js';
-import { RootTurns } from './gc-barrier.js';
-import type { PartHolds } from './holds.js';
+import { GcBarrier } from './gc-barrier.js';
+import type { Holds } from './holds.js';
 import { PassedMarks } from './marks.js';
-import type { NeededBlobs, Rest } from './reachability.js';
-import type { Need } from './root.js';
+import type { Reachability, Rest } from './reachability.js';
+import type { Referrer } from './root.js';
 import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
 
 /** What code uses that stores rows which need blobs. */
@@ -44,11 +44,11 @@ export interface Retention {
    * that the rows written by `store` will need are present. Both may be called again. Neither may delete blobs, and `store`
    * must write through what it is given.
    */
-  storing<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T>;
+  commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T>;
   /** Keeps parts that work under way needs from being collected, until the returned function is called. */
-  hold(need: Need): () => void;
+  hold(need: Referrer): () => void;
   /** Has the parts collected that were needed here, and are by nothing else. */
-  letGo(need: Need): void;
+  release(need: Referrer): void;
 }
 
 export interface SweepOptions {
@@ -70,7 +70,7 @@ interface Sweep {
 
 export interface RetainingStoreDeps {
   readonly store: BlobStore;
-  readonly needed: Pick<NeededBlobs, 'find' | 'findUnneeded'>;
+  readonly needed: Pick<Reachability, 'find' | 'findUnreachable'>;
   /** Those of the blobs that evictable data references: the keys of build tools. */
   readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
   readonly clock: Pick<Clock, 'after'>;
@@ -79,36 +79,36 @@ export interface RetainingStoreDeps {
   /** Undefined as long as this server alone has the blobs. */
   readonly shared?: (() => SharedBlobs | undefined) | undefined;
   /** Knows the parts that clients hold; undefined where they cannot. */
-  readonly holds?: Pick<PartHolds, 'isHeld'> | undefined;
+  readonly holds?: Pick<Holds, 'isHeld'> | undefined;
   /** Why the metadata may lack roots, if it may. Then only forced deletions are done. */
   readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
   /** Called with what needed parts until now. */
-  readonly onLetGo?: ((need: Need) => void) | undefined;
+  readonly onReleased?: ((need: Referrer) => void) | undefined;
 }
 
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #needed: RetainingStoreDeps['needed'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
-  readonly #onLetGo: (need: Need) => void;
-  readonly #holds = new Set<Need>();
+  readonly #onReleased: (need: Referrer) => void;
+  readonly #holds = new Set<Referrer>();
   readonly #isHeldByClient: DeleteOptions['isHeld'];
   readonly #epoch: DeletionEpoch;
-  readonly #turns: RootTurns;
+  readonly #turns: GcBarrier;
   readonly #shared: () => SharedBlobs | undefined;
   readonly #deletions: OrderedDeletions;
   #sweep: Sweep | undefined;
 
   constructor(deps: RetainingStoreDeps) {
-    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onLetGo = () => {} } = deps;
+    const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onReleased = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
-    this.#turns = new RootTurns(this.#epoch, (spared) => this.letGo(needOf(spared)));
+    this.#turns = new GcBarrier(this.#epoch, (spared) => this.release(needOf(spared)));
     this.#shared = shared;
-    this.#isHeldByClient = holds && ((part) => holds.isHeld(part));
-    this.#onLetGo = onLetGo;
+    this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
+    this.#onReleased = onReleased;
     this.#needed = needed;
     this.#findReferenced = deps.findReferenced;
-    const find: NeededBlobs['find'] = async (blobs) => {
+    const find: Reachability['find'] = async (blobs) => {
       const refusal = blobs.length > 0 ? await distrust?.() : undefined;
       if (refusal !== undefined) throw refusal;
       return needed.find(blobs);
@@ -127,17 +127,17 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#turns.deletedCount;
   }
 
-  storing<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
-    return this.#turns.storing(look, store);
+  commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
+    return this.#turns.commitRoot(look, store);
   }
 
-  hold(need: Need): () => void {
+  hold(need: Referrer): () => void {
     this.#holds.add(need);
     return () => void this.#holds.delete(need);
   }
 
-  letGo(need: Need): void {
-    this.#onLetGo(need);
+  release(need: Referrer): void {
+    this.#onReleased(need);
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
@@ -145,13 +145,13 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
-    const { part, expect } = options;
-    const swept = part && expect && this.#swept([expect.hash]);
+    const { collectable, expect } = options;
+    const swept = collectable && expect && this.#swept([expect.hash]);
     return swept?.then(() => this.write(source, options)) ?? super.write(source, options);
   }
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
-    const isSwept = options?.part && this.#sweep !== undefined;
+    const isSwept = options?.collectable && this.#sweep !== undefined;
     const swept = isSwept ? this.#swept(blobs.map(({ digest }) => digest.hash)) : undefined;
     return swept?.then(() => this.writeMany(blobs, options)) ?? super.writeMany(blobs, options);
   }
@@ -170,7 +170,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 
   /** Says for people what needs a blob; undefined when no root does. */
-  whatNeeds(blob: BlobHash): Promise<string | undefined> {
+  referrersOf(blob: BlobHash): Promise<string | undefined> {
     return this.#deletions.inTurn(async () => (await this.#needed.find([blob])).get(hashKey(blob))?.describe(blob));
   }
 
@@ -188,7 +188,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
       });
       this.#sweep = { parts: new Set(unneeded.map(hashKey)), ended };
       try {
-        const left = await this.#findUnneeded(unneeded, evicts);
+        const left = await this.#findUnreachable(unneeded, evicts);
         // Since the first look other servers may have got the blobs, and clients that rely on them. They go another time.
         if (this.#shared() !== undefined) return;
         const wasThere = await remove(left);
@@ -206,7 +206,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     evicts: SweepOptions['evicts'],
     rest: NonNullable<SweepOptions['rest']>,
   ): Promise<readonly BlobHash[]> {
-    const unneeded = await this.#findUnneeded(blobs, evicts, () => rest(this.#deletions.isAwaited));
+    const unneeded = await this.#findUnreachable(blobs, evicts, () => rest(this.#deletions.isAwaited));
     this.#deletions.followSoon();
     return unneeded;
   }
@@ -220,33 +220,36 @@ export class RetainingStore extends ForwardingStore implements Retention {
     const unneeded = await this.#deletions.inTurn(() => this.#findFirstUnneeded(blobs, evicts, rest));
     if (unneeded.length === 0) return [];
     const condemned = await shared.condemn(unneeded, cause);
-    const look = (some: readonly BlobHash[]) => this.#deletions.inTurn(() => this.#findUnneeded(some, evicts));
+    const look = (some: readonly BlobHash[]) => this.#deletions.inTurn(() => this.#findUnreachable(some, evicts));
     return [...(await deleteCondemned(this.#epoch, condemned, look)).deleted];
   }
 
   /** Those of the parts that clients hold, or that work under way on this server needs. */
   async findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]> {
     if (this.#turns.spare(parts)) return [...parts];
-    const free = parts.filter((part) => !this.#isHeldByClient?.(part));
+    const free = parts.filter((collectable) => !this.#isHeldByClient?.(collectable));
     const unheld = new Set((await withoutNeeds(free, this.#holds)).map(hashKey));
-    return parts.filter((part) => !unheld.has(hashKey(part)));
+    return parts.filter((collectable) => !unheld.has(hashKey(collectable)));
   }
 
   #removeParts(hashes: readonly BlobHash[]): Promise<boolean[]> {
-    return this.store.delete(hashes, { partsOnly: true, isHeld: this.#isHeldByClient });
+    return this.store.delete(hashes, { collectableOnly: true, isHeld: this.#isHeldByClient });
   }
 
   /** By no root, and by no work under way. */
-  async #findUnneeded(parts: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
+  async #findUnreachable(parts: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
     // Work that ends meanwhile may have stored its row behind the look at the rows.
     const before = [...this.#holds];
-    const unneeded = await this.#needed.findUnneeded(parts, rest);
+    const unneeded = await this.#needed.findUnreachable(parts, rest);
     const referenced = evicts || unneeded.length === 0 ? [] : ((await this.#findReferenced?.(unneeded)) ?? []);
     return withoutNeeds(unneeded, new Set([needOf(referenced), ...before, ...this.#holds]));
   }
 
-  override delete(hashes: readonly BlobHash[], { force = false, partsOnly }: DeleteOptions = {}): Promise<boolean[]> {
-    return this.#deletions.order({ hashes, force, partsOnly, isQuestion: false });
+  override delete(
+    hashes: readonly BlobHash[],
+    { force = false, collectableOnly }: DeleteOptions = {},
+  ): Promise<boolean[]> {
+    return this.#deletions.order({ hashes, force, collectableOnly, isQuestion: false });
   }
 
   /** Fails with `failed_precondition` if `delete` would at this moment. */
@@ -260,17 +263,17 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 }
 
-export function needOf(parts: readonly BlobHash[]): Need {
+export function needOf(parts: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
-      for (const part of parts) marks.add(part);
+      for (const collectable of parts) marks.add(collectable);
       return true;
     },
   };
 }
 
 /** Those of the parts that none of the needs marks. None when it cannot be found out. */
-async function withoutNeeds(parts: readonly BlobHash[], needs: Iterable<Need>): Promise<BlobHash[]> {
+async function withoutNeeds(parts: readonly BlobHash[], needs: Iterable<Referrer>): Promise<BlobHash[]> {
   const left = new Map(parts.map((hash) => [hashKey(hash), hash]));
   const marks = new PassedMarks((hash) => void left.delete(hashKey(hash)));
   for (const need of [...needs]) {

@@ -26,12 +26,12 @@ export interface Holder {
 }
 
 /** Whatever needs blobs: a root, or work under way that has no row yet. */
-export interface Need {
+export interface Referrer {
   /** Marks each blob that is needed. False when a node cannot be read, so that the blobs below it are unknown. */
   mark(marks: Marks): Promise<boolean>;
 }
 
-export interface Root extends Need {
+export interface Root extends Referrer {
   /** Says for people what needs this blob. */
   describe(blob: BlobHash): Promise<string>;
 }

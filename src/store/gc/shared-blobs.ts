@@ -12,10 +12,10 @@ export interface SharedBlobs {
   /** Why some of the blobs cannot be deleted at present, by `hashKey`, as far as that is known without asking other servers. */
   refusals?(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError>;
   /** Has blobs count as missing for everybody who would rely on them. */
-  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs>;
+  condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete>;
 }
 
-export interface CondemnedBlobs {
+export interface PreparedDelete {
   /** Those that nobody relies on by now. */
   readonly blobs: readonly BlobHash[];
   /** The same as `refusals` for what has turned out since. */
@@ -33,7 +33,7 @@ export interface DeletedBlobs {
 /** `look` tells which of the blobs no root needs. A root that it does not see is not stored without another look at its blobs. */
 export async function deleteCondemned(
   epoch: DeletionEpoch,
-  condemned: CondemnedBlobs,
+  condemned: PreparedDelete,
   look: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>,
 ): Promise<DeletedBlobs> {
   let unneeded: readonly BlobHash[] = [];

@@ -6,7 +6,7 @@ import type { BackgroundTime } from '../../base/async/background-time.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 
-export class Pace {
+export class Throttle {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly #background: BackgroundTime;
   #workingSince: number;

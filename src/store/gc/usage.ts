@@ -2,7 +2,7 @@
 // One pass over all roots finds both. It takes some 40 bytes of memory for each blob, so one at a time is under way.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
-import { Places } from '../../base/async/semaphore.js';
+import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
@@ -36,7 +36,7 @@ export interface UsageMeterDeps {
 
 export class UsageMeter {
   readonly #deps: UsageMeterDeps;
-  readonly #turns = new Places(1);
+  readonly #turns = new Semaphore(1);
 
   constructor(deps: UsageMeterDeps) {
     this.#deps = deps;

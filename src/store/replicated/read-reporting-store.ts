@@ -7,7 +7,7 @@ import { type BlobHash, hashKey } from '../../base/digest.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import { limits } from '../../base/limits.js';
 
-export class UseTellingStore extends ForwardingStore {
+export class ReadReportingStore extends ForwardingStore {
   readonly #clock: Pick<Clock, 'after'>;
   /** By `hashKey`. */
   #used = new Map<string, BlobHash>();
@@ -30,8 +30,8 @@ export class UseTellingStore extends ForwardingStore {
 
   #note(hash: BlobHash): void {
     // What is left out when there are too many is likely to be read again.
-    if (this.#used.size < limits.usesToldAtOnceCountMax) this.#used.set(hashKey(hash), hash);
-    this.#cancel ??= this.#clock.after(limits.usesToldMilliseconds, () => this.#tell());
+    if (this.#used.size < limits.readReportCountMax) this.#used.set(hashKey(hash), hash);
+    this.#cancel ??= this.#clock.after(limits.readReportMilliseconds, () => this.#tell());
   }
 
   #tell(): void {

@@ -28,7 +28,7 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { deleteCopies } from './delete/delete-replicas.js';
 import type { ClusterMap } from './placement/cluster-map.js';
-import type { BehindRows } from './placement/stale-marks.js';
+import type { StaleMarks } from './placement/stale-marks.js';
 import { type CopyAttempt, gatherCopies } from './quorum/await-quorum.js';
 import { Hedges } from './quorum/hedges.js';
 import { ChangesUnderWay } from './quorum/in-flight-changes.js';
@@ -46,7 +46,7 @@ import { writeManyCopies } from './write/write-quorum.js';
 export interface ReplicatedStoreDeps {
   readonly map: ClusterMap;
   readonly nodes: NodeStores;
-  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
+  readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
   /** As `WriteCopiesParts.freeBytes`. */
@@ -93,7 +93,7 @@ export class ReplicatedStore implements BlobStore {
   }
 
   /** Takes a blob that was written to this node's own store alone to all that should have it. */
-  async spread(written: WriteResult, options: Pick<WriteOptions, 'part' | 'signal'> = {}): Promise<WriteResult> {
+  async spread(written: WriteResult, options: Pick<WriteOptions, 'collectable' | 'signal'> = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
     return resultAfter([written], await this.#tracked(spreadBlob(this.#deps, written, options)));
   }

@@ -1,7 +1,7 @@
 // A node's own store, as its clients use it until other nodes have copies of the blobs, too. A write or a deletion that is under way when
 // that begins has passed the others by, so it is taken to them before it is answered.
 
-import { Places } from '../../base/async/semaphore.js';
+import { Semaphore } from '../../base/async/semaphore.js';
 import type {
   BlobSource,
   BlobStore,
@@ -17,18 +17,18 @@ import { ForwardingStore } from '../../base/forwarding-store.js';
 import { limits } from '../../base/limits.js';
 import type { ReplicatedStore } from './replicated-store.js';
 
-export interface LoneStoreDeps {
+export interface UnreplicatedStoreDeps {
   readonly store: BlobStore;
   /** Whether other nodes have copies by now. */
   readonly isReplicated: () => boolean;
   readonly others: Pick<ReplicatedStore, 'spread' | 'delete'>;
 }
 
-export class LoneStore extends ForwardingStore {
+export class UnreplicatedStore extends ForwardingStore {
   readonly #isReplicated: () => boolean;
-  readonly #others: LoneStoreDeps['others'];
+  readonly #others: UnreplicatedStoreDeps['others'];
 
-  constructor({ store, isReplicated, others }: LoneStoreDeps) {
+  constructor({ store, isReplicated, others }: UnreplicatedStoreDeps) {
     super(store);
     this.#isReplicated = isReplicated;
     this.#others = others;
@@ -36,8 +36,8 @@ export class LoneStore extends ForwardingStore {
 
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     const written = await super.write(source, options);
-    const { part, signal } = options;
-    return this.#isReplicated() ? this.#others.spread(written, { part, signal }) : written;
+    const { collectable, signal } = options;
+    return this.#isReplicated() ? this.#others.spread(written, { collectable, signal }) : written;
   }
 
   override async writeMany(
@@ -46,11 +46,11 @@ export class LoneStore extends ForwardingStore {
   ): Promise<(WriteResult | CairnError)[]> {
     const results = await super.writeMany(blobs, options);
     if (!this.#isReplicated()) return results;
-    const places = new Places(limits.copiesAtOnceCountMax);
-    const { part, signal } = options;
+    const places = new Semaphore(limits.copiesConcurrencyMax);
+    const { collectable, signal } = options;
     const spread = async (written: WriteResult) => {
       try {
-        return await places.run(() => this.#others.spread(written, { part, signal }));
+        return await places.run(() => this.#others.spread(written, { collectable, signal }));
       } catch (error) {
         if (error instanceof CairnError) return error;
         throw error;

@@ -74,7 +74,7 @@ describe('authenticate', () => {
   });
 
   it('hashes a password once for all who ask at the same time', async () => {
-    const most = limits.passwordHashesAtOnceCountMax + limits.passwordHashesWaitingCountMax;
+    const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
     const asked = Array.from({ length: 3 * most }, () => who(test, basic('ann')));
     expect(new Set(await Promise.all(asked))).toEqual(new Set(['ann']));
   });
@@ -205,12 +205,12 @@ describe('without accounts', () => {
   it('the gate is open until the first is made, here or elsewhere', async () => {
     const shared = { kv: await memoryKv(), clock: new HeldClock() };
     const [here, there] = [await testAccounts(shared), await testAccounts(shared)];
-    expect(await here.accounts.gate.admit(caller('nonsense'), 'admin')).toMatchObject({ name: '' });
+    expect(await here.accounts.authorizer.admit(caller('nonsense'), 'admin')).toMatchObject({ name: '' });
     expect(here.accounts.exist()).toBe(false);
     await here.add('root', 'admin');
-    expect(() => here.accounts.gate.admit(caller(undefined), 'read')).toThrow();
+    expect(() => here.accounts.authorizer.admit(caller(undefined), 'read')).toThrow();
     await expect.poll(() => there.accounts.exist()).toBe(true);
-    expect(await here.accounts.gate.admit(caller(undefined), 'public')).toMatchObject({ name: '', roles: [] });
+    expect(await here.accounts.authorizer.admit(caller(undefined), 'public')).toMatchObject({ name: '', roles: [] });
     await here.accounts.close();
     await there.accounts.close();
   });

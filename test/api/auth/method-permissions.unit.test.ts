@@ -1,6 +1,6 @@
 import { createConnectRouter } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
-import { needOfMethod } from '../../../src/api/auth/method-permissions.js';
+import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
 import { rpcRoutes } from '../../../src/api/rpc/rpc-routes.js';
 import { testAccounts } from '../../support/accounts.js';
 import { testParts } from '../rpc/rpc-server.js';
@@ -10,7 +10,7 @@ it('every method says what it needs, and nothing more is public than has to be',
   const router = createConnectRouter();
   rpcRoutes(testParts({ accounts: { accounts, signIn } }).deps)(router);
   const methods = router.handlers.map(({ requestPath }) => requestPath.slice(1));
-  expect(methods.filter((method) => needOfMethod(method) === 'public').sort()).toEqual([
+  expect(methods.filter((method) => permissionOfMethod(method) === 'public').sort()).toEqual([
     'cairn.v1.AccountService/Login',
     'cairn.v1.AccountService/Logout',
     'cairn.v1.AccountService/RefreshToken',
@@ -25,5 +25,5 @@ it('every method says what it needs, and nothing more is public than has to be',
 });
 
 it('a method without an entry is a defect', () => {
-  expect(() => needOfMethod('cairn.v1.BlobService/None')).toThrow();
+  expect(() => permissionOfMethod('cairn.v1.BlobService/None')).toThrow();
 });

@@ -3,7 +3,7 @@
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { childrenPrefix, loginKey, tokenKey } from '../../../src/api/auth/account-records.js';
-import { needOfMethod } from '../../../src/api/auth/method-permissions.js';
+import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
 import { callerKey, principalKey } from '../../../src/api/rpc/call/call-state.js';
 import { accountService } from '../../../src/api/rpc/services/account-service.js';
 import { errorCode } from '../../../src/base/errors.js';
@@ -31,10 +31,10 @@ function as(authorization: string) {
       interceptors: [
         (next) => async (request) => {
           try {
-            const need = needOfMethod(`${AccountService.typeName}/${request.method.name}`);
+            const need = permissionOfMethod(`${AccountService.typeName}/${request.method.name}`);
             request.contextValues
               .set(callerKey, caller)
-              .set(principalKey, await test.accounts.gate.admit(caller, need));
+              .set(principalKey, await test.accounts.authorizer.admit(caller, need));
             return await next(request);
           } catch (error) {
             throw new ConnectError(errorCode(error), Code.Unknown);

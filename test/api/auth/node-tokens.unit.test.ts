@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { NodeGate, NodeToken } from '../../../src/api/auth/node-tokens.js';
+import { NodeAuthorizer, NodeToken } from '../../../src/api/auth/node-tokens.js';
 import { SignedTokens } from '../../../src/api/auth/signed-tokens.js';
 import { limits } from '../../../src/base/limits.js';
 import { HeldClock } from '../../support/accounts.js';
@@ -10,7 +10,7 @@ let clock: HeldClock;
 let keyTurn: number;
 let verified: number;
 let token: NodeToken;
-let gate: NodeGate;
+let authorizer: NodeAuthorizer;
 
 beforeEach(() => {
   clock = new HeldClock();
@@ -20,7 +20,7 @@ beforeEach(() => {
   const signed = new SignedTokens({ keys, clock });
   const turns = { keyTurn: () => keyTurn, clock };
   token = new NodeToken({ ...turns, signed, nodeId: 'node-2' });
-  gate = new NodeGate({
+  authorizer = new NodeAuthorizer({
     ...turns,
     verify(text) {
       verified++;
@@ -32,30 +32,30 @@ beforeEach(() => {
 describe('tokens of nodes', () => {
   it('are verified once, and say which node it is', async () => {
     const text = await token.text();
-    expect(await gate.admit(text)).toMatchObject({ name: 'node-2', roles: ['node'] });
-    expect(gate.admit(text)).toMatchObject({ name: 'node-2' });
+    expect(await authorizer.admit(text)).toMatchObject({ name: 'node-2', roles: ['node'] });
+    expect(authorizer.admit(text)).toMatchObject({ name: 'node-2' });
     expect(verified).toBe(1);
   });
 
   it('are renewed before they end', async () => {
     const first = await token.text();
-    await gate.admit(first);
+    await authorizer.admit(first);
     clock.pass(limits.nodeTokenSeconds * 500 - 1);
     expect(await token.text()).toBe(first);
     clock.pass(1);
     const second = await token.text();
     expect(second).not.toBe(first);
     clock.pass(limits.nodeTokenSeconds * 500);
-    await expect(gate.admit(first)).rejects.toMatchObject(refused);
-    await gate.admit(second);
+    await expect(authorizer.admit(first)).rejects.toMatchObject(refused);
+    await authorizer.admit(second);
   });
 
   it('end when the key is exchanged, and are then signed anew', async () => {
     const first = await token.text();
-    await gate.admit(first);
+    await authorizer.admit(first);
     keyTurn++;
-    await expect(gate.admit(first)).rejects.toMatchObject(refused);
-    await gate.admit(await token.text());
+    await expect(authorizer.admit(first)).rejects.toMatchObject(refused);
+    await authorizer.admit(await token.text());
   });
 
   it('are signed again after a failure', async () => {
@@ -68,6 +68,6 @@ describe('tokens of nodes', () => {
   });
 
   it('cannot be left out', () => {
-    expect(() => gate.admit(null)).toThrowError(expect.objectContaining(refused));
+    expect(() => authorizer.admit(null)).toThrowError(expect.objectContaining(refused));
   });
 });

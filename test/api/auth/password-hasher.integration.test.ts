@@ -45,7 +45,7 @@ describe('PasswordHasher', () => {
   });
 
   it('runs few at once, lets few wait, refuses the rest', async () => {
-    const most = limits.passwordHashesAtOnceCountMax + limits.passwordHashesWaitingCountMax;
+    const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
     const outcomes = await Promise.allSettled(Array.from({ length: most + 5 }, () => hasher.hash('crowd')));
     const refused = outcomes.filter((outcome) => outcome.status === 'rejected');
     expect(refused.map(({ reason }) => reason.code)).toEqual(Array(5).fill('overloaded'));

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import {
   authorize,
   everybody,
-  type Need,
   nobody,
   operationsOf,
+  type Permission,
   type Principal,
   type Role,
 } from '../../../src/api/auth/principal.js';
 
-const needs: Need[] = ['public', 'account', 'read', 'write', 'delete', 'admin', 'node'];
+const needs: Permission[] = ['public', 'account', 'read', 'write', 'delete', 'admin', 'node'];
 
 const may = (principal: Principal) =>
   needs.filter((need) => {
@@ -23,7 +23,7 @@ const may = (principal: Principal) =>
   });
 
 describe('authorize', () => {
-  it.each<[Role[], Need[]]>([
+  it.each<[Role[], Permission[]]>([
     [['reader'], ['public', 'account', 'read']],
     [['writer'], ['public', 'account', 'read', 'write', 'delete']],
     [['admin'], ['public', 'account', 'read', 'write', 'delete', 'admin']],

@@ -21,7 +21,10 @@ beforeEach(async () => {
 afterEach(() => Promise.all([test.accounts.close(), other.accounts.close()]));
 
 /** Whether a call that is registered now has ended a minute later. */
-async function endsInAMinute(principal: Principal, readmit: Readmit = other.accounts.gate.readmit): Promise<boolean> {
+async function endsInAMinute(
+  principal: Principal,
+  readmit: Readmit = other.accounts.authorizer.readmit,
+): Promise<boolean> {
   const clock = new ManualClock();
   const end = vi.fn();
   new RevocationWatch(clock, readmit).watch(principal, 'write', end);
@@ -35,7 +38,7 @@ async function endsInAMinute(principal: Principal, readmit: Readmit = other.acco
 
 async function admitAll(): Promise<Record<string, Principal>> {
   const admit = (authorization: string | undefined, certificateName?: string) =>
-    other.accounts.gate.admit({ authorization, address: '', certificateName }, 'write');
+    other.accounts.authorizer.admit({ authorization, address: '', certificateName }, 'write');
   const wish = { name: 'ann', label: '', operations: [], seconds: 7200 };
   return {
     password: await admit(basic('ann')),

@@ -17,7 +17,7 @@ const bearer = (token: string): Caller => ({
   address: '',
   certificateName: undefined,
 });
-const admit = async (token: string) => (await test.accounts.gate.admit(bearer(token), 'read')).name;
+const admit = async (token: string) => (await test.accounts.authorizer.admit(bearer(token), 'read')).name;
 const refused = { code: 'unauthenticated' };
 
 describe('a login', () => {
@@ -138,7 +138,7 @@ describe('a logout', () => {
 
   it('ends the login that a call came by, but no password', async () => {
     const { accessToken } = await test.signIn.login('root', password, '');
-    await test.signIn.logoutOf(await test.accounts.gate.admit(bearer(accessToken), 'account'));
+    await test.signIn.logoutOf(await test.accounts.authorizer.admit(bearer(accessToken), 'account'));
     await expect(admit(accessToken)).rejects.toMatchObject(refused);
     const byPassword = { name: 'root', roles: [], operations: new Set<never>(), session: undefined };
     await expect(test.signIn.logoutOf(byPassword)).rejects.toMatchObject({ code: 'failed_precondition' });

@@ -6,11 +6,11 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
-import { httpFace } from '../../../src/api/http/http-handler.js';
+import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { createCors } from '../../../src/api/listener/cors.js';
-import { createFront } from '../../../src/api/listener/dispatcher.js';
-import { loopbackGuard } from '../../../src/api/listener/origin-check.js';
-import { createPort, type Port } from '../../../src/api/listener/protocol-listener.js';
+import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
+import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
+import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -34,7 +34,7 @@ let serving: { status: ServingStatus };
 let calls: Call[];
 let store: ReadyStore;
 /** The first has the short way. */
-let ports: Port[];
+let ports: ProtocolListener[];
 let numbers: number[];
 let shortAnswers: number;
 
@@ -42,10 +42,10 @@ async function open(corsOrigins: readonly string[] = []): Promise<void> {
   store = await ReadyStore.of(blob);
   serving = { status: 'serving' };
   [calls, shortAnswers] = [[], 0];
-  const http = httpFace({
+  const http = httpHandler({
     store,
     outboards: new Outboards(store),
-    gate: openGate,
+    authorizer: openGate,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -54,8 +54,13 @@ async function open(corsOrigins: readonly string[] = []): Promise<void> {
     nextCallId: () => 'call',
     onCall: (call) => calls.push(call),
   });
-  const front = createFront({
-    ...{ guard: loopbackGuard({ allowedHosts: [], corsOrigins }), cors: createCors(corsOrigins), http, serving },
+  const front = createDispatcher({
+    ...{
+      originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins }),
+      cors: createCors(corsOrigins),
+      http,
+      serving,
+    },
     ...{ rpc: undefined, lane: undefined, nodeCalls: undefined, servesHttp: true },
   });
   const gets: typeof front.gets = {
@@ -69,7 +74,7 @@ async function open(corsOrigins: readonly string[] = []): Promise<void> {
       return typeof answering === 'boolean' ? count(answering) : answering.then(count);
     },
   };
-  ports = [gets, undefined].map((some) => createPort({ ...front, ...portParts(), gets: some }));
+  ports = [gets, undefined].map((some) => createProtocolListener({ ...front, ...portParts(), gets: some }));
   const bound = await Promise.all(ports.map((port) => port.listen({ host: '127.0.0.1', port: 0 })));
   numbers = bound.map(({ port }) => port);
 }

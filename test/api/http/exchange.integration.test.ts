@@ -5,9 +5,9 @@ import { connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
-import { httpFace } from '../../../src/api/http/http-handler.js';
+import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { streamRoutes } from '../../../src/api/http/stream-routes.js';
-import { createPort, type Port } from '../../../src/api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { type Clock, systemClock } from '../../../src/base/clock.js';
 import { hashHex } from '../../../src/base/digest.js';
@@ -30,7 +30,7 @@ const fastClock: Clock = {
 let clock: Clock;
 let store: WatchedStore;
 let streams: LiveStreams;
-let port: Port;
+let port: ProtocolListener;
 let number: number;
 let calls: Call[];
 
@@ -40,10 +40,10 @@ beforeEach(async () => {
   streams = await (await openRetained({ plain: store })).streamsOf('n0');
   const ours: Call[] = [];
   calls = ours;
-  const face = httpFace({
+  const face = httpHandler({
     store,
     outboards: new Outboards(store),
-    gate: openGate,
+    authorizer: openGate,
     ...streamMemory({ clock: { ...systemClock, after: (...alarm) => clock.after(...alarm) } }),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -53,7 +53,7 @@ beforeEach(async () => {
     onCall: (call) => ours.push(call),
     apiRoutes: streamRoutes({ streams, store, random: systemRandom }),
   });
-  port = createPort({ handler: face.handler, ...portParts() });
+  port = createProtocolListener({ handler: face.handler, ...portParts() });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 });
 afterEach(async () => {

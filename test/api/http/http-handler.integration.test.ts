@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
-import { httpFace } from '../../../src/api/http/http-handler.js';
+import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { emptyDigest, hashHex } from '../../../src/base/digest.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -38,10 +38,10 @@ beforeEach(async () => {
       ignoredTokens: () => 2,
     },
   });
-  const face = httpFace({
+  const face = httpHandler({
     store,
     outboards: new Outboards(store),
-    gate: openGate,
+    authorizer: openGate,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: (fields) => errors.push(fields), warn: () => {} },

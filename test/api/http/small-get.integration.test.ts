@@ -6,7 +6,7 @@ import { type AddressInfo, connect } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { Call } from '../../../src/api/common/call-log.js';
-import { httpFace } from '../../../src/api/http/http-handler.js';
+import { httpHandler } from '../../../src/api/http/http-handler.js';
 import { sliceType } from '../../../src/api/http/read-slice.js';
 import { createMetrics } from '../../../src/api/metrics/metrics.js';
 import { formatHash, hashHex } from '../../../src/base/digest.js';
@@ -32,10 +32,10 @@ beforeEach(async () => {
   store = await ReadyStore.of(blob);
   isOpen = true;
   calls = [];
-  const face = httpFace({
+  const face = httpHandler({
     store,
     outboards: new Outboards(store),
-    gate: { ...openGate, isOpen: () => isOpen },
+    authorizer: { ...openGate, isOpen: () => isOpen },
     ...streamMemory(),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },

@@ -2,15 +2,15 @@
 
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { createPort, type Port } from '../../../src/api/listener/protocol-listener.js';
+import { createProtocolListener, type ProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { limits } from '../../../src/base/limits.js';
 import { portParts } from '../../support/stream-memory.js';
 
-let port: Port;
+let port: ProtocolListener;
 let session: ClientHttp2Session;
 
 beforeEach(async () => {
-  port = createPort({
+  port = createProtocolListener({
     ...portParts(),
     http2: 'node',
     handler: (request, response) => {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { exposedGuard, isLoopback } from '../../../src/api/listener/origin-check.js';
+import { exposedOriginCheck, isLoopback } from '../../../src/api/listener/origin-check.js';
 import { ask, type HttpVersion } from '../../support/http-client.js';
 import { type Served, serve, WatchedStore } from '../../support/served.js';
 
@@ -180,7 +180,7 @@ describe('a server on other addresses', () => {
   ])('lets in $name: $plain, asking for certificates: $asking', ({ headers, plain, asking }) => {
     const corsOrigins = ['https://app.example'];
     const lets = [false, true].map((asksForCertificates) =>
-      exposedGuard({ corsOrigins, asksForCertificates })({ headers }),
+      exposedOriginCheck({ corsOrigins, asksForCertificates })({ headers }),
     );
     expect(lets.map((refusal) => refusal === undefined)).toEqual([plain, asking]);
   });

@@ -4,13 +4,17 @@ import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
-import { createPort, type Port, type PortDeps } from '../../../src/api/listener/protocol-listener.js';
+import {
+  createProtocolListener,
+  type ProtocolListener,
+  type ProtocolListenerDeps,
+} from '../../../src/api/listener/protocol-listener.js';
 import { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { portParts } from '../../support/stream-memory.js';
 
-let port: Port | undefined;
+let port: ProtocolListener | undefined;
 let number = 0;
 
 afterEach(async () => {
@@ -25,8 +29,8 @@ const answerVersion: RequestListener = (request, response) => {
   response.end(`version ${request.httpVersionMajor}`);
 };
 
-async function open(handler: RequestListener = answerVersion, more: Partial<PortDeps> = {}): Promise<void> {
-  port = createPort({ handler, ...portParts(), ...more });
+async function open(handler: RequestListener = answerVersion, more: Partial<ProtocolListenerDeps> = {}): Promise<void> {
+  port = createProtocolListener({ handler, ...portParts(), ...more });
   ({ port: number } = await port.listen({ host: '127.0.0.1', port: 0 }));
 }
 

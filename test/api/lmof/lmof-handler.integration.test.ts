@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
-import { type Gate, openGate } from '../../../src/api/auth/authorizer.js';
+import { type Authorizer, openGate } from '../../../src/api/auth/authorizer.js';
 import { everybody } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
-import { lmofFace } from '../../../src/api/lmof/lmof-handler.js';
+import { lmofHandler } from '../../../src/api/lmof/lmof-handler.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -28,7 +28,7 @@ import { seededRandom } from '../../support/random.js';
 const node = { nodeId: 'node-1', address: '127.0.0.1:9000', roles: ['master', 'datanode'] };
 const cluster = {
   info: async () => ({ clusterId: 'c', nodes: [node as unknown as NodeInfo] }),
-  keepersOf: () => ['node-1'],
+  replicasOf: () => ['node-1'],
 };
 
 let server: Server;
@@ -36,13 +36,13 @@ let client: LmofClient;
 let calls: Call[];
 let runs: Promise<void>[];
 
-async function serve(files: FileService, gate: Gate = openGate): Promise<void> {
+async function serve(files: FileService, authorizer: Authorizer = openGate): Promise<void> {
   calls = [];
   runs = [];
-  const face = lmofFace({
+  const face = lmofHandler({
     files,
     cluster: cluster as unknown as Cluster,
-    gate,
+    authorizer,
     anonymous: new AnonymousRequests(),
     clock: systemClock,
     budget: new ByteBudget(limits.lmofHeldBytesMax),
@@ -187,7 +187,7 @@ describe('version 2', () => {
 
 it('asks for credentials once, and holds calls to them', () =>
   withFiles(async ({ files }) => {
-    const gate: Gate = {
+    const authorizer: Authorizer = {
       ...openGate,
       isOpen: () => false,
       admit({ authorization }, need) {
@@ -199,7 +199,7 @@ it('asks for credentials once, and holds calls to them', () =>
         throw new CairnError(code, 'not for you');
       },
     };
-    await serve(files, gate);
+    await serve(files, authorizer);
     client.sendJson('LIST', 1n, {});
     expect(await client.receiveJson()).toMatchObject({ code: 5001 });
     client.sendMessage('AUTH', 2n, AuthRequestSchema, { username: 'ann', password: 'wrong' });

@@ -4,11 +4,11 @@ import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import { openGate } from '../../../src/api/auth/authorizer.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import { ServingState } from '../../../src/api/common/serving-state.js';
-import { createPort, type Http2Kind } from '../../../src/api/listener/protocol-listener.js';
+import { createProtocolListener, type Http2Kind } from '../../../src/api/listener/protocol-listener.js';
 import type { CallRecord, RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../../src/api/rpc/call/token-holders.js';
 import { TransportTokens } from '../../../src/api/rpc/call/transport-tokens.js';
-import { Lane } from '../../../src/api/rpc/fast-path/fast-path.js';
+import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
 import { type AdmissionDeps, admission } from '../../../src/api/rpc/token-admission.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
@@ -35,7 +35,7 @@ export interface GivenDeps extends Partial<RpcDeps & AdmissionDeps> {
 }
 
 export function testParts({
-  gate = openGate,
+  authorizer = openGate,
   tokens = new TransportTokens({ clock: systemClock, random: systemRandom, nodeId: 7 }),
   tokenHolders = new TokenHolders(),
   transportTokens = 'optional',
@@ -54,7 +54,7 @@ export function testParts({
     outboards: new Outboards(store),
     logger: { error: (fields) => void errors.push(fields), warn: () => {} },
     clock: systemClock,
-    admit: admission({ gate, tokens, tokenHolders, transportTokens }),
+    admit: admission({ authorizer, tokens, tokenHolders, transportTokens }),
     tokens,
     tokenHolders,
     serving: new ServingState(),
@@ -75,12 +75,12 @@ export function testParts({
 /** Serves uploads and downloads on the lane, unless told not to. */
 export async function startRpcServer({ withLane = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
   const { deps, calls, errors } = testParts(given);
-  const lane = withLane ? new Lane(deps) : undefined;
+  const lane = withLane ? new FastPath(deps) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
   };
-  const port = createPort({
+  const port = createProtocolListener({
     handler: rpcHandler(deps, notFound, lane),
     streams(stream) {
       const answer = lane?.matchStream(stream);

@@ -98,7 +98,7 @@ describe.each([true, false])('where there are accounts, with the lane: %s', (wit
     const test = await testAccounts();
     await test.add('root', 'admin');
     await test.add('rob', 'reader');
-    const all = await setUp(transportTokens, { withLane, gate: test.accounts.gate });
+    const all = await setUp(transportTokens, { withLane, authorizer: test.accounts.authorizer });
     cleanUps.push(() => test.accounts.close());
     const upload = (over: ReturnType<typeof createGrpcTransport>, headers: Record<string, string>) =>
       createClient(Transport, over).upload(uploadMessages(freshBlob(10)), { headers });

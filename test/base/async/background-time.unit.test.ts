@@ -3,7 +3,7 @@ import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { limits } from '../../../src/base/limits.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { backgroundTimeParts: parts } = limits;
+const { backgroundTimeDivisor: parts } = limits;
 
 it('gives several that work as much time as one', () => {
   const clock = new ManualClock();

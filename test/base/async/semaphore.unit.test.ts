@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Places } from '../../../src/base/async/semaphore.js';
+import { Semaphore } from '../../../src/base/async/semaphore.js';
 
 it('runs only so much at once, in order, also after failures', async () => {
-  const places = new Places(2);
+  const places = new Semaphore(2);
   const begun: (() => void)[] = [];
   const succeeds = () => new Promise<void>((resolve) => begun.push(resolve));
   const fails = () => new Promise<void>((_, reject) => begun.push(() => reject(new Error('expected'))));

@@ -16,7 +16,7 @@ it('hands out again what was given back, for any length that fits', () => {
 });
 
 it('keeps only so much', () => {
-  const buffers = Array.from({ length: 8 }, () => takeBuffer(limits.spareBufferBytesMax / 4));
+  const buffers = Array.from({ length: 8 }, () => takeBuffer(limits.bufferPoolBytesMax / 4));
   for (const buffer of buffers) giveBuffer(buffer);
   const kept = new Set(buffers.map(({ buffer }) => buffer));
   const taken = buffers.map(({ length }) => takeBuffer(length));

@@ -8,7 +8,7 @@ import { exitCodes } from '../../../src/cli/terminal/exit-codes.js';
 import { connect } from '../../../src/client/connect.js';
 import { nodesOf } from '../../../src/format/tree/node-source.js';
 import { TreeReader } from '../../../src/format/tree/tree-reader.js';
-import { openPlace } from '../../../src/server/offline/backup/open-repository.js';
+import { openRepository } from '../../../src/server/offline/backup/open-repository.js';
 import { runCairn } from '../../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
@@ -77,12 +77,12 @@ it.each([
 
 it('deletes what an interrupted backup has left', () =>
   withBackup(async ({ place, run }) => {
-    let opened = await openPlace(place, true);
+    let opened = await openRepository(place, true);
     await opened.begin();
-    const { digest } = await opened.store.write(Buffer.from('left over'), { part: true });
+    const { digest } = await opened.store.write(Buffer.from('left over'), { collectable: true });
     await opened.close();
     await run('backup', place);
-    opened = await openPlace(place, false);
+    opened = await openRepository(place, false);
     expect(await opened.store.stat([digest.hash])).toEqual([undefined]);
     await opened.close();
   }));
@@ -91,7 +91,7 @@ it('does not serve a directory until its restore has finished', () =>
   withBackup(async ({ work, place, run }) => {
     const data = join(work, 'restored');
     // A lost page of the metadata ends the restore after it has copied the blobs.
-    const opened = await openPlace(place, true);
+    const opened = await openRepository(place, true);
     const tree = await TreeReader.open(nodesOf(opened.store), (await opened.find()).tree);
     for await (const item of tree.items({ path: 'metadata' })) {
       if (item.kind === 'file') await opened.store.delete([item.digest.hash]);

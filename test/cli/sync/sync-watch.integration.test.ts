@@ -135,7 +135,7 @@ describe('keepInSync', () => {
     await expect.poll(() => watch.seen).toBe('1');
     writeFileSync(join(name, 'page'), '2');
     await expect.poll(() => clock.waiting).toBe(1);
-    clock.advance(limits.watchLookMilliseconds);
+    clock.advance(limits.watchRescanMilliseconds);
     await expect.poll(() => watch.seen).toBe('2');
     await watch.stop();
   });

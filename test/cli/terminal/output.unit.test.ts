@@ -39,12 +39,12 @@ it('waits for a slow reader', async () => {
     read = done;
   });
   output.line('x'.repeat(limits.outputBytesMax));
-  let hasRoom = false;
+  let hasSpace = false;
   const room = output.room().then(() => {
-    hasRoom = true;
+    hasSpace = true;
   });
   await new Promise((resolve) => setImmediate(resolve));
-  expect(hasRoom).toBe(false);
+  expect(hasSpace).toBe(false);
   read();
   // What `room` itself writes, to know when it is its turn.
   await new Promise((resolve) => setImmediate(resolve));

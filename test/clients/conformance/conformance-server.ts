@@ -8,9 +8,9 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { everybody } from '../../../src/api/auth/principal.js';
 import type { NodeRequest, NodeResponse } from '../../../src/api/common/request-listener.js';
 import { createCors } from '../../../src/api/listener/cors.js';
-import { createFront } from '../../../src/api/listener/dispatcher.js';
-import { loopbackGuard } from '../../../src/api/listener/origin-check.js';
-import { createPort } from '../../../src/api/listener/protocol-listener.js';
+import { createDispatcher } from '../../../src/api/listener/dispatcher.js';
+import { loopbackOriginCheck } from '../../../src/api/listener/origin-check.js';
+import { createProtocolListener } from '../../../src/api/listener/protocol-listener.js';
 import { createTlsEnd } from '../../../src/api/listener/tls-server.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
 import { limits } from '../../../src/base/limits.js';
@@ -32,8 +32,8 @@ const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4)
 Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
 const { deps } = testParts({ admit: () => everybody });
-const front = createFront({
-  guard: loopbackGuard({ allowedHosts: [], corsOrigins: [] }),
+const front = createDispatcher({
+  originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
   cors: createCors([]),
   rpc: (fallback) => rpcHandler(deps, fallback, undefined, conformanceRoutes(registry)),
   lane: undefined,
@@ -43,7 +43,7 @@ const front = createFront({
   serving: deps.serving,
 });
 const tls = wanted.useTls ? tlsEnd(wanted) : undefined;
-const { port } = await createPort({
+const { port } = await createProtocolListener({
   ...front,
   clock: deps.clock,
   budget: deps.budget,

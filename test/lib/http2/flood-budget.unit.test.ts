@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { limits } from '../../../src/base/limits.js';
-import { Patience } from '../../../src/lib/http2/flood-budget.js';
+import { FloodBudget } from '../../../src/lib/http2/flood-budget.js';
 import { errorCodes } from '../../../src/lib/http2/protocol.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
 describe('Patience', () => {
   it('is used up by many frames at once, and comes back with time', () => {
     const clock = new ManualClock();
-    const patience = new Patience(clock);
+    const patience = new FloodBudget(clock);
     const calm = expect.objectContaining({ code: errorCodes.enhanceYourCalm });
     const spend = (frames: number) => {
       for (let i = 0; i < frames; i++) patience.spend();

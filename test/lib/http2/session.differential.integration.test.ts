@@ -4,7 +4,11 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect } from 'vitest';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
-import { createPort, type Http2Kind, type Port } from '../../../src/api/listener/protocol-listener.js';
+import {
+  createProtocolListener,
+  type Http2Kind,
+  type ProtocolListener,
+} from '../../../src/api/listener/protocol-listener.js';
 import { HeaderBlock } from '../../../src/lib/http2/header-block.js';
 import { frameFlags, frameTypes, settingNames } from '../../../src/lib/http2/protocol.js';
 import { withinAMinute } from '../../support/hang.js';
@@ -33,7 +37,7 @@ const echo: RequestListener = async (request, response) => {
 };
 
 interface Side {
-  readonly port: Port;
+  readonly port: ProtocolListener;
   readonly number: number;
 }
 
@@ -42,7 +46,7 @@ let sides: Side[];
 beforeAll(async () => {
   sides = await Promise.all(
     (['own', 'node'] satisfies Http2Kind[]).map(async (http2) => {
-      const port = createPort({ handler: echo, http2, ...portParts() });
+      const port = createProtocolListener({ handler: echo, http2, ...portParts() });
       const { port: number } = await port.listen({ host: '127.0.0.1', port: 0 });
       return { port, number };
     }),

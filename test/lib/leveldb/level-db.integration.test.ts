@@ -49,12 +49,12 @@ const faults: readonly LevelFault[] = ['torn', 'whole', 'background'];
 
 describe.each(faults)('a write that fails, %s,', (fault) => {
   it('is made after all when it fails once, and nothing that follows is lost', async () => {
-    const makeRoom = vi.fn(async () => {});
-    const db = await open({ makeRoom });
+    const makeSpace = vi.fn(async () => {});
+    const db = await open({ makeSpace });
     await put(db, 'a', '1');
     failOnce(fault);
     await Promise.all([put(db, 'b', '2'), put(db, 'c', '3')]);
-    expect(makeRoom).toHaveBeenCalledTimes(1);
+    expect(makeSpace).toHaveBeenCalledTimes(1);
     expect(await contents(db)).toBe('a=1 b=2 c=3');
     expect(await restarted(db)).toBe('a=1 b=2 c=3');
   });

@@ -6,7 +6,7 @@ import { DiskReserve } from '../../../src/lib/log/disk-reserve.js';
 import { FaultFileSystem } from '../../support/fault-file-system.js';
 
 const capacity = 1_000_000;
-const usual = capacity / limits.reserveDiskParts;
+const usual = capacity / limits.reserveDiskDivisor;
 
 let fs: FaultFileSystem;
 let onFull: (isFull: boolean) => void;

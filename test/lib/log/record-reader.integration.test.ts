@@ -39,7 +39,7 @@ const open = () => openLog(readyFileSystem, { directory });
 const whole = (bytes: number) => ({ start: 0, end: bytes });
 
 describe('a record opened at once', () => {
-  it.each([0, 1, 100, 4096, limits.spareRecordBytes, limits.packedBlobBytesMax])('gives %i bytes', async (bytes) => {
+  it.each([0, 1, 100, 4096, limits.pooledRecordBytes, limits.packedBlobBytesMax])('gives %i bytes', async (bytes) => {
     const { log } = await open();
     await append(log, numbered(7, 333));
     const place = await append(log, numbered(1, bytes));

@@ -10,8 +10,8 @@ const hardState = { term: 1, vote: 0, commit: 0 };
 it('loses no entry when the disk is full for one of them, and writes all in their order once it has room', async () => {
   const fs = new FaultFileSystem();
   const clock = new ManualClock();
-  const makeRoom = vi.fn(async () => {});
-  const deps = { fs, directory: '/raft', random: systemRandom, clock, makeRoom };
+  const makeSpace = vi.fn(async () => {});
+  const deps = { fs, directory: '/raft', random: systemRandom, clock, makeSpace };
   const { store } = await RaftLogStore.open(deps);
   await store.begin({ hardState, base: { index: 0, term: 0 }, entries: [] });
   const outcomes: unknown[] = [];
@@ -32,7 +32,7 @@ it('loses no entry when the disk is full for one of them, and writes all in thei
   write(2);
   await expect.poll(() => clock.waiting).toBe(1);
   write(4);
-  expect([outcomes, makeRoom.mock.calls.length]).toEqual([[1], 1]);
+  expect([outcomes, makeSpace.mock.calls.length]).toEqual([[1], 1]);
   clock.advance(limits.diskRetryMilliseconds);
   await expect.poll(() => outcomes).toEqual([1, 2, 3, 4]);
 

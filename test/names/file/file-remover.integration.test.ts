@@ -19,7 +19,7 @@ import {
 } from '../../../src/names/file/file-rows.js';
 import { FileService } from '../../../src/names/file/file-service.js';
 import { PassedMarks } from '../../../src/store/gc/marks.js';
-import type { Need } from '../../../src/store/gc/root.js';
+import type { Referrer } from '../../../src/store/gc/root.js';
 import { type ServedFiles, withFiles } from '../../support/file-service.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -50,8 +50,8 @@ it('deletes many files in few transactions, and lets go of all their versions', 
     const second = await files.upload('name 5', Buffer.from('second'));
     const pruned = await files.upload('name 6', Buffer.from('pruned'));
     await files.prune(pruned.fileId, { last: 1 });
-    const needs: Need[] = [];
-    deps.retention.letGo = (need) => void needs.push(need);
+    const needs: Referrer[] = [];
+    deps.retention.release = (need) => void needs.push(need);
     const txn = vi.spyOn(deps.kv, 'txn');
 
     await Promise.all(stored.map(({ fileId }) => files.delete(fileId)));

@@ -19,7 +19,7 @@ class ScarceStore extends ForwardingStore {
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {
     const written = await super.write(source, options);
-    if (options?.part) this.scarce.delete(hashHex(written.digest.hash));
+    if (options?.collectable) this.scarce.delete(hashHex(written.digest.hash));
     return written;
   }
 }
@@ -34,7 +34,7 @@ beforeEach(async () => {
   for (const text of ['one', 'two', 'three']) {
     const bytes = Buffer.from(text);
     const digest = digestBlob(bytes);
-    await store.write(bytes, { expect: digest, part: true });
+    await store.write(bytes, { expect: digest, collectable: true });
     await builder.add({ digest, sha256: new Uint8Array(32) });
     chunks.push(digest);
   }

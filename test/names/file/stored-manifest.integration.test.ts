@@ -22,7 +22,7 @@ const chunkOf = (bytes: Uint8Array): Chunk => ({
 async function store(blobs: Pick<BlobStore, 'write'>, ...texts: readonly string[]): Promise<BlobHash> {
   const chunks = texts.map((text) => Buffer.from(text));
   const nodes = manifestOf(chunks.map(chunkOf), digestBlob);
-  for (const bytes of [...chunks, ...nodes.map((node) => node.bytes)]) await blobs.write(bytes, { part: true });
+  for (const bytes of [...chunks, ...nodes.map((node) => node.bytes)]) await blobs.write(bytes, { collectable: true });
   return nodes.at(-1)!.digest.hash;
 }
 

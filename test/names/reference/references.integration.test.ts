@@ -11,7 +11,7 @@ import { readReference } from '../../../src/names/reference/reference.js';
 import { ReferencedBlobs, withReferences } from '../../../src/names/reference/referenced-blobs.js';
 import { References } from '../../../src/names/reference/references.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/reference/sha256-store.js';
-import { dropStaleAlone, StaleNotes } from '../../../src/names/reference/stale-key-records.js';
+import { dropStaleAlone, StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -22,7 +22,7 @@ let referenced: ReferencedBlobs;
 let references: References;
 const retention = {
   hold: () => () => {},
-  storing: async <T>(look: () => Promise<void>, write: (writer: never) => Promise<T>) => {
+  commitRoot: async <T>(look: () => Promise<void>, write: (writer: never) => Promise<T>) => {
     await look();
     return write(undefined as never);
   },
@@ -31,9 +31,9 @@ const retention = {
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-references-'));
   store = await openStoreIn(directory);
-  referenced = new ReferencedBlobs(store.notes);
+  referenced = new ReferencedBlobs(store.keyRecords);
   references = new References({
-    ...{ notes: store.notes, store, retention, isShared: () => false, clock: { now: () => 1234 } },
+    ...{ keyRecords: store.keyRecords, store, retention, isShared: () => false, clock: { now: () => 1234 } },
   });
 });
 afterAll(async () => {
@@ -43,26 +43,26 @@ afterAll(async () => {
 
 const put = async (text: string) => (await store.write(Buffer.from(text))).digest;
 const needed = () =>
-  withReferences({ find: async () => new Map(), findUnneeded: async (blobs) => [...blobs] }, referenced);
+  withReferences({ find: async () => new Map(), findUnreachable: async (blobs) => [...blobs] }, referenced);
 
 it('the last writer wins, and namespaces do not see each other', async () => {
   const [one, two] = [await put('one'), await put('two')];
   await references.set({ namespace: 'a', key: 'k' }, one, { tag: 'ä' });
   await references.set({ namespace: 'b', key: 'k' }, one);
   await references.set({ namespace: 'a', key: 'k' }, two, { tag: 'é' });
-  const found = await readReference(store.notes, { namespace: 'a', key: 'k' });
+  const found = await readReference(store.keyRecords, { namespace: 'a', key: 'k' });
   expect(found).toEqual({ namespace: 'a', key: 'k', blob: two, details: { tag: 'é' }, writtenAt: 1235 });
-  expect((await readReference(store.notes, { namespace: 'b', key: 'k' }))?.blob).toEqual(one);
-  expect(await readReference(store.notes, { namespace: 'c', key: 'k' })).toBeUndefined();
+  expect((await readReference(store.keyRecords, { namespace: 'b', key: 'k' }))?.blob).toEqual(one);
+  expect(await readReference(store.keyRecords, { namespace: 'c', key: 'k' })).toBeUndefined();
   expect(await references.delete({ namespace: 'a', key: 'k' })).toBe(true);
   expect(await references.delete({ namespace: 'a', key: 'k' })).toBe(false);
-  expect(await readReference(store.notes, { namespace: 'a', key: 'k' })).toBeUndefined();
+  expect(await readReference(store.keyRecords, { namespace: 'a', key: 'k' })).toBeUndefined();
 });
 
 it('refuses a reference to nothing, and one that says too much', async () => {
   const setting = references.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
   await expect(setting).rejects.toMatchObject({ code: 'not_found' });
-  const long = { tag: 'x'.repeat(limits.noteBytesMax) };
+  const long = { tag: 'x'.repeat(limits.keyRecordBytesMax) };
   const telling = references.set({ namespace: 'a', key: 'long' }, await put('three'), long);
   await expect(telling).rejects.toMatchObject({ code: 'invalid_argument' });
 });
@@ -76,7 +76,7 @@ it('tells which reference needs a blob, until it leads elsewhere', async () => {
   expect(await what()).toBeUndefined();
   expect((await needed().find([next.hash])).size).toBe(1);
   // A cache lets go of what nobody uses.
-  expect(await needed().findUnneeded([next.hash])).toEqual([next.hash]);
+  expect(await needed().findUnreachable([next.hash])).toEqual([next.hash]);
 });
 
 it('finds the reference that is left of two', async () => {
@@ -96,26 +96,26 @@ it('finds the reference that is left of two', async () => {
 });
 
 it('forgets names of blobs that are gone, when many have gone', async () => {
-  const named = new Sha256Store({ store, notes: store.notes, durability: 'disk' });
+  const named = new Sha256Store({ store, keyRecords: store.keyRecords, durability: 'disk' });
   const all = Array.from({ length: 20 }, (_, index) => Buffer.from(`content ${index}`));
   await named.writeMany(all.map((bytes) => ({ digest: sha256Digest(bytes), bytes })));
   await references.set({ namespace: 'empty', key: 'k' }, (await store.write(new Uint8Array(0))).digest);
   const clock = new ManualClock();
-  const stale = new StaleNotes({
-    ...{ notes: store.notes, clock, deletedCount: () => store.deletedCount },
-    dropStale: (found) => dropStaleAlone(store.notes, (blob) => store.has(blob), found),
+  const stale = new StaleKeyRecords({
+    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount },
+    dropStale: (found) => dropStaleAlone(store.keyRecords, (blob) => store.has(blob), found),
     onFailed(error) {
       throw error;
     },
   });
   await stale.look();
-  const before = store.notes.count;
+  const before = store.keyRecords.count;
   stale.start();
   await store.delete(all.slice(5).map((bytes) => digestBlob(bytes).hash));
-  clock.advance(limits.staleNotesPauseMilliseconds);
-  await expect.poll(() => store.notes.count).toBe(before - 15);
+  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
+  await expect.poll(() => store.keyRecords.count).toBe(before - 15);
   const stats = await named.stat(all.map((bytes) => sha256Digest(bytes).hash));
   expect(stats.filter((stat) => stat !== undefined)).toHaveLength(5);
-  expect(await readReference(store.notes, { namespace: 'empty', key: 'k' })).toBeDefined();
+  expect(await readReference(store.keyRecords, { namespace: 'empty', key: 'k' })).toBeDefined();
   await stale.close();
 });

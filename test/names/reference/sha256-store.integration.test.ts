@@ -11,8 +11,8 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { Sha256Store, sha256Digest } from '../../../src/names/reference/sha256-store.js';
 import type { LocalStore } from '../../../src/store/cas/local-store.js';
 import { shareHolds } from '../../../src/store/gc/holds.js';
-import { Promises, sharePromises } from '../../../src/store/gc/leases.js';
-import { PromisingStore } from '../../../src/store/gc/leasing-store.js';
+import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
+import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
 import { openStoreIn } from '../../support/local-store.js';
 import { seededRandom } from '../../support/random.js';
 
@@ -22,7 +22,7 @@ let named: Sha256Store;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-sha256-'));
   store = await openStoreIn(directory);
-  named = new Sha256Store({ store, notes: store.notes, durability: 'disk' });
+  named = new Sha256Store({ store, keyRecords: store.keyRecords, durability: 'disk' });
 });
 afterAll(async () => {
   await store.close();
@@ -86,14 +86,14 @@ it('promises a blob to whoever finds it by its other name', async () => {
   const bytes = random.bytes(100);
   const digest = sha256Digest(bytes);
   await named.write(bytes, { expect: digest });
-  const promises = new Promises(sharePromises(60, 64));
-  for (let second = 0; second < 100; second++) promises.passSecond();
-  const promising = new PromisingStore({ store, promises, holds: shareHolds(64) });
-  const asked = new Sha256Store({ store: promising, notes: store.notes, durability: 'disk' });
+  const leases = new Leases(shareLeases(60, 64));
+  for (let second = 0; second < 100; second++) leases.passSecond();
+  const promising = new LeasingStore({ store, leases, holds: shareHolds(64) });
+  const asked = new Sha256Store({ store: promising, keyRecords: store.keyRecords, durability: 'disk' });
   const { hash } = digestBlob(bytes);
-  expect(promises.isRunning(hash)).toBe(false);
+  expect(leases.isRunning(hash)).toBe(false);
   await asked.stat([digest.hash], { kept: true });
-  expect(promises.isRunning(hash)).toBe(true);
+  expect(leases.isRunning(hash)).toBe(true);
 });
 
 it('always has the empty blob', async () => {

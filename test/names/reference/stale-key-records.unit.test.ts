@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { hashKey, toDigest, toHash } from '../../../src/base/digest.js';
 import { limits } from '../../../src/base/limits.js';
 import { encodeReference } from '../../../src/names/reference/reference.js';
-import { StaleNotes } from '../../../src/names/reference/stale-key-records.js';
+import { StaleKeyRecords } from '../../../src/names/reference/stale-key-records.js';
 import { encodeTarget } from '../../../src/names/reference/target.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryNotes } from '../../support/memory-notes.js';
@@ -19,22 +19,22 @@ it('looks at all notes after a start, whatever has been deleted since, and remem
   const blob = toDigest(randomHash(), 1);
   const clock = new ManualClock();
   const deletion = { blob: undefined, namespace: 'a', key: 'b', details: {}, writtenAt: clock.now() };
-  const notes = new MemoryNotes();
-  await notes.write([
+  const keyRecords = new MemoryNotes();
+  await keyRecords.write([
     { key: name, bytes: encodeTarget(blob) },
     { key: forgotten, bytes: encodeReference(deletion) },
     { key: future, bytes: encodeReference({ ...deletion, blob, writtenAt: clock.now() + 1e8 }) },
   ]);
   const rounds: string[] = [];
-  const stale = new StaleNotes({
-    ...{ notes, clock, deletedCount: () => 0 },
+  const stale = new StaleKeyRecords({
+    ...{ keyRecords, clock, deletedCount: () => 0 },
     async dropStale(found) {
       rounds.push(found.map(({ key }) => words.get(hashKey(key))).join());
     },
     onFailed: (error) => rounds.push(String(error)),
   });
   stale.start();
-  clock.advance(limits.staleNotesPauseMilliseconds);
+  clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
   clock.advance(limits.deletedKeyMilliseconds);
   await stale.look();

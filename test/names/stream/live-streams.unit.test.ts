@@ -25,7 +25,7 @@ it('stays in pieces while the disk has no room for it once more, and says so', a
   for await (const bytes of streams.bytes(stopped, { start: 0 }, never)) pieces.push(bytes);
   expect(Buffer.concat(pieces).toString()).toBe('1234');
   freeBytes = 100;
-  clock.advance(limits.streamRoomPauseMilliseconds);
+  clock.advance(limits.streamBackpressureMilliseconds);
   await expect.poll(async () => (await streams.find('cam')).blob).toBeDefined();
   await streams.close();
 });

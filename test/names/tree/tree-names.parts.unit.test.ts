@@ -39,7 +39,7 @@ async function sync(
   await pause();
   const answers = await store.writeMany(
     blobs.filter((_, index) => stats[index] === undefined),
-    { part: true },
+    { collectable: true },
   );
   expect(answers.filter((answer) => answer instanceof Error)).toEqual([]);
   await pause();

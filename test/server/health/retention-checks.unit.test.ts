@@ -23,12 +23,12 @@ function openCollector() {
         if (state.code !== undefined) throw new CairnError(state.code, 'the cause');
       },
     },
-    looksAtAll: () => true,
+    scansAll: () => true,
     isSuspended: () => state.isSuspended,
     onCollected() {},
     onFailed: () => state.loggedCount++,
   });
-  collector.letGo({ mark: async () => true });
+  collector.release({ mark: async () => true });
   /** Lets the next collection in the background fail with this code, or succeed. Returns what the check finds then. */
   const attempt = async (code: ErrorCode | undefined, after: number = limits.collectionRetryMilliseconds) => {
     state.code = code;

@@ -1,21 +1,21 @@
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { BucketUse } from '../../../src/server/open/bucket-leases.js';
-import { Promises, sharePromises } from '../../../src/store/gc/leases.js';
+import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
 const [wanted, other] = ['wanted', 'other'].map((text) => digestBlob(Buffer.from(text)).hash);
 const blobs = [wanted!, other!];
 const keepSeconds = 60;
 
 function openUse() {
-  const shared = sharePromises(keepSeconds, 2 ** 10);
-  const promises = new Promises(shared);
+  const shared = shareLeases(keepSeconds, 2 ** 10);
+  const leases = new Leases(shared);
   const use = new BucketUse(shared);
   return {
     use,
     findUsed: () => use.findUsed(blobs, 0),
     passSeconds(count: number) {
-      for (let second = 0; second < count; second++) promises.passSecond();
+      for (let second = 0; second < count; second++) leases.passSecond();
     },
   };
 }

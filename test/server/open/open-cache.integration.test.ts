@@ -6,7 +6,7 @@ import { emptyDigest } from '../../../src/base/digest.js';
 import { serverConfig } from '../../../src/server/config/config.js';
 import { savePromises, takePromises } from '../../../src/server/open/leases-file.js';
 import { startServer } from '../../../src/server/server.js';
-import { Promises, sharePromises } from '../../../src/store/gc/leases.js';
+import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
 let data: string;
 
@@ -39,14 +39,14 @@ it('leaves its promises when it stops, and takes them when it starts', async () 
 });
 
 it('keeps the ends of promises, and forgets them where the file is damaged', async () => {
-  const before = sharePromises(60);
-  const promises = new Promises(before);
-  for (let second = 0; second < 100; second++) promises.passSecond();
-  promises.give([emptyDigest.hash]);
+  const before = shareLeases(60);
+  const leases = new Leases(before);
+  for (let second = 0; second < 100; second++) leases.passSecond();
+  leases.give([emptyDigest.hash]);
   const endAfter = async () => {
-    const after = sharePromises(60);
+    const after = shareLeases(60);
     await takePromises(data, after);
-    return [new Promises(after).now, new Promises(after).endOf(emptyDigest.hash)];
+    return [new Leases(after).now, new Leases(after).endOf(emptyDigest.hash)];
   };
   await savePromises(data, before);
   expect(await endAfter()).toEqual([100, 161]);

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import { ownStoreHandlers } from '../../../src/server/threads/local-replica-proxy.js';
-import type { OwnStore } from '../../../src/store/replicated/replica/local-replica.js';
+import type { LocalReplica } from '../../../src/store/replicated/replica/local-replica.js';
 
 it('ends the writes of a dead worker as failed, also one that is admitted only afterwards', async () => {
   const ended: unknown[] = [];
-  const beginWrite: OwnStore['beginWrite'] = async () => ({ admitted: [0], end: (written) => ended.push(written) });
+  const beginWrite: LocalReplica['beginWrite'] = async () => ({ admitted: [0], end: (written) => ended.push(written) });
   const gone = new AbortController();
-  const handlers = ownStoreHandlers({ beginWrite } as OwnStore, gone.signal);
+  const handlers = ownStoreHandlers({ beginWrite } as LocalReplica, gone.signal);
   const begin = () => handlers.ownWriteBegins!([] as never, gone.signal);
   await begin();
   const late = begin();

@@ -10,7 +10,8 @@ import { MemoryObjectStore } from '../../support/memory-object-store.js';
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;
 const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
-const read = async ({ notes }: BucketStore, ...names: string[]) => (await notes.read(names.map(keyOf))).map(text);
+const read = async ({ keyRecords }: BucketStore, ...names: string[]) =>
+  (await keyRecords.read(names.map(keyOf))).map(text);
 
 let nodes: BucketNodes;
 beforeAll(async () => {
@@ -21,19 +22,19 @@ afterAll(() => nodes.close());
 it('are the last ones written on every server, also when their objects were packed', async () => {
   const [one, two] = [await nodes.start({ maintenanceIntervalMilliseconds: 10 }), await nodes.start()];
   const told: number[] = [];
-  two.notes.onWritten = ({ size }) => told.push(size);
-  await one.notes.write([note('a', 'first'), note('b', 'b')]);
+  two.keyRecords.onWritten = ({ size }) => told.push(size);
+  await one.keyRecords.write([note('a', 'first'), note('b', 'b')]);
   expect(await read(two, 'a', 'b', 'c')).toEqual(['first', 'b', undefined]);
-  await two.notes.write([note('a', 'second')]);
-  await one.notes.keep([note('a', 'third'), note('c', 'c')]);
+  await two.keyRecords.write([note('a', 'second')]);
+  await one.keyRecords.keep([note('a', 'third'), note('c', 'c')]);
   await expect.poll(() => told).toEqual([5, 1, 6, 1]);
-  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.notes.write([note('often', `${i}`)]);
+  for (let i = 0; i < limits.bucketPackObjectsCountMin; i++) await one.keyRecords.write([note('often', `${i}`)]);
   await expect.poll(() => [...nodes.objects.keys()].some((name) => /\/p\d/.test(name))).toBe(true);
   const last = `${limits.bucketPackObjectsCountMin - 1}`;
   for (const store of [one, two, await nodes.start()]) {
     await expect.poll(() => read(store, 'a', 'b', 'c', 'often')).toEqual(['second', 'b', 'c', last]);
-    expect(store.notes.count).toBe(4);
-    expect((await store.notes.list(undefined, 10)).map(({ bytes }) => text(bytes)).sort()).toEqual(
+    expect(store.keyRecords.count).toBe(4);
+    expect((await store.keyRecords.list(undefined, 10)).map(({ bytes }) => text(bytes)).sort()).toEqual(
       ['second', 'b', 'c', last].sort(),
     );
   }
@@ -42,7 +43,7 @@ it('are the last ones written on every server, also when their objects were pack
 it('are fetched from the bucket together', async () => {
   const apart = await BucketNodes.open();
   const writer = await apart.start();
-  for (const name of ['a', 'b']) await writer.notes.write([note(name, name)]);
+  for (const name of ['a', 'b']) await writer.keyRecords.write([note(name, name)]);
   const objects = new MemoryObjectStore(apart.objects);
   const reader = await apart.start({ objects });
   const get = objects.get.bind(objects);
@@ -62,7 +63,7 @@ it('are fetched from the bucket together', async () => {
 
 it('are nothing to whoever asks for a blob', async () => {
   const store = await nodes.start();
-  await store.notes.write([note('no blob', 'a note')]);
+  await store.keyRecords.write([note('no blob', 'a note')]);
   const key = keyOf('no blob');
   expect(await store.stat([key])).toEqual([undefined]);
   expect(await store.open(key)).toBeUndefined();

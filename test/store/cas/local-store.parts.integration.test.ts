@@ -14,9 +14,11 @@ import { seededRandom } from '../../support/random.js';
 const random = seededRandom(11);
 const [small, large] = [1000, limits.packedBlobBytesMax + 1];
 
-async function writeAll(store: LocalStore, count: number, part?: true): Promise<BlobHash[]> {
+async function writeAll(store: LocalStore, count: number, collectable?: true): Promise<BlobHash[]> {
   const blobs = Array.from({ length: count }, (_, index) => random.bytes(index % 5 === 0 ? large : small));
-  return (await Promise.all(blobs.map((bytes) => store.write(bytes, { part })))).map(({ digest }) => digest.hash);
+  return (await Promise.all(blobs.map((bytes) => store.write(bytes, { collectable })))).map(
+    ({ digest }) => digest.hash,
+  );
 }
 
 async function expectParts(store: LocalStore, parts: readonly BlobHash[], kept: readonly BlobHash[]): Promise<void> {
@@ -24,7 +26,7 @@ async function expectParts(store: LocalStore, parts: readonly BlobHash[], kept: 
   expect((await store.stat(all)).every((found) => found !== undefined)).toBe(true);
   const asKept = await store.stat(all, { kept: true });
   expect(asKept.map((found) => found !== undefined)).toEqual(all.map((_, index) => index >= parts.length));
-  const listed = await store.list({ partsOnly: true, limit: 1000 });
+  const listed = await store.list({ collectableOnly: true, limit: 1000 });
   expect(listed.length).toBe(parts.length);
 }
 
@@ -94,7 +96,7 @@ it.each([small, large])('keeps a damaged standalone blob of %i bytes standalone 
     }
     store = await openStoreIn(directory);
     expect(await store.verify(digest.hash, () => {})).toBe('damaged');
-    await store.writeMany([{ digest, bytes }], { part: true });
+    await store.writeMany([{ digest, bytes }], { collectable: true });
     await expectParts(store, [], [digest.hash]);
     await store.close();
   }),

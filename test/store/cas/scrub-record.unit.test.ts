@@ -5,9 +5,9 @@ import { FaultFileSystem } from '../../support/fault-file-system.js';
 
 const { hash } = digestBlob(Buffer.from('hello'));
 const full = {
-  lookedAt: Array.from({ length: scrubPartCount }, (_, part) => 1_800_000_000_000 + part),
+  lookedAt: Array.from({ length: scrubPartCount }, (_, collectable) => 1_800_000_000_000 + collectable),
   unreadable: Array.from({ length: scrubPartCount }, () => 4_000_000_000),
-  underWay: { part: 255, began: 1_800_000_000_000, after: hash, unreadable: 3 },
+  underWay: { collectable: 255, began: 1_800_000_000_000, after: hash, unreadable: 3 },
 };
 
 it.each([emptyScrubRecord, full, { ...full, underWay: { ...full.underWay, after: undefined } }])(

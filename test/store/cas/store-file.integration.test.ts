@@ -86,7 +86,7 @@ describe('the store file', () => {
 
   test('tells programs that do not know parts or notes to leave the directory alone, before there are any', async () => {
     const file = await open();
-    await Promise.all([file.allow('parts'), file.allow('notes'), file.allow('parts')]);
+    await Promise.all([file.allow('parts'), file.allow('keyRecords'), file.allow('parts')]);
     const text = storeText((lines) => {
       lines.store = file.id;
       lines.incompatible = '00000003';

@@ -11,9 +11,9 @@ import { buildTree } from '../../../src/format/tree/build-tree.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import type { Pin } from '../../../src/names/pin/pin-rows.js';
 import { Evictor } from '../../../src/store/gc/evictor.js';
-import { Promises, type SharedPromises, sharePromises } from '../../../src/store/gc/leases.js';
-import { PromisingStore } from '../../../src/store/gc/leasing-store.js';
-import type { NeededBlobs } from '../../../src/store/gc/reachability.js';
+import { Leases, type SharedLeases, shareLeases } from '../../../src/store/gc/leases.js';
+import { LeasingStore } from '../../../src/store/gc/leasing-store.js';
+import type { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RetainingStoreDeps } from '../../../src/store/gc/retaining-store.js';
 import { crashDisk, type Disk, emptyDisk } from '../../fault/machine.js';
 import { bytesOf, streamOf } from '../../support/file-service.js';
@@ -26,7 +26,7 @@ import { file, sorted } from '../../support/trees.js';
 
 const keepSeconds = 4;
 /** Few, so that blobs share them. */
-const promiseCellsCount = 64;
+const leaseCellsCount = 64;
 const bytesMax = 110_000;
 const segmentBytesTarget = 40_000;
 const contentsCount = 40;
@@ -80,7 +80,7 @@ export class CacheLife {
   #rows = new ForgetfulRowDb();
   #clock = new ManualClock();
   /** What a clean stop has saved. */
-  #savedPromises: SharedPromises | undefined;
+  #savedPromises: SharedLeases | undefined;
   #machine!: Awaited<ReturnType<CacheLife['start']>>;
   #names = 0;
 
@@ -96,11 +96,11 @@ export class CacheLife {
     // The time of a new process begins anew; what ran before it runs on.
     const clock = this.#clock;
     const random = seededRandom(this.#random.below(1e9));
-    const shared = this.#savedPromises ?? sharePromises(keepSeconds, promiseCellsCount);
+    const shared = this.#savedPromises ?? shareLeases(keepSeconds, leaseCellsCount);
     this.#savedPromises = undefined;
-    const promises = new Promises(shared);
-    const evictor = new Evictor({ clock, random, bytesMax, promises, onEvicted: () => {}, onFailed: () => {} });
-    if (this.#bug === 'promises end early') promises.endOf = () => 0;
+    const leases = new Leases(shared);
+    const evictor = new Evictor({ clock, random, bytesMax, leases, onEvicted: () => {}, onFailed: () => {} });
+    if (this.#bug === 'promises end early') leases.endOf = () => 0;
     const local = await openStoreIn('/data', {
       ...{ fs: this.#disk.fs, index: this.#disk.index.home(), clock, random, quota: evictor, segmentBytesTarget },
       maintenanceIntervalMilliseconds: 1000,
@@ -108,7 +108,7 @@ export class CacheLife {
     const retained = await openRetainedOver({
       chunking: { kind: 'fastcdc', averageBytes: 2048 },
       ...{ clock, random, plain: local, rows: this.#rows, place: this.#place },
-      adapt: (store, holds) => new PromisingStore({ store, promises: new Promises(shared), holds }),
+      adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
       adaptNeeded: this.#bug === 'roots are read at two moments' ? readOnce : undefined,
     });
@@ -192,7 +192,7 @@ export class CacheLife {
   readonly #actions = [
     ...[this.#put, this.#put, this.#put, this.#ask, this.#read, this.#remove],
     ...[this.#upload, this.#upload, this.#beginSession, this.#goOn, this.#goOn, this.#changeFile, this.#changeFile],
-    ...[this.#sync, this.#pin, this.#letGo, this.#letGo, this.#collect, this.#wait],
+    ...[this.#sync, this.#pin, this.#release, this.#release, this.#collect, this.#wait],
   ];
 
   /** Remembers what was answered, unless the machine had stopped before, or somebody has deleted the blob meanwhile. */
@@ -347,12 +347,13 @@ export class CacheLife {
     const sent = [...blobs.values()];
     const hashes = sent.map(({ digest }) => digest.hash);
     // Clients of today hold parts until their tree has its name; others store blobs for their own sake.
-    const part = this.#random.chance(0.5) ? true : undefined;
-    const release = part ? holds.begin() : () => {};
+    const collectable = this.#random.chance(0.5) ? true : undefined;
+    const release = collectable ? holds.begin() : () => {};
     try {
-      const stats = await store.stat(hashes, part ? { held: true } : { kept: true });
+      const stats = await store.stat(hashes, collectable ? { held: true } : { kept: true });
       const missing = sent.filter((_, index) => stats[index] === undefined);
-      for (const result of await store.writeMany(missing, { part })) if (result instanceof CairnError) throw result;
+      for (const result of await store.writeMany(missing, { collectable }))
+        if (result instanceof CairnError) throw result;
       await this.#nameTree(root.digest.hash, items.length, hashes);
     } finally {
       release();
@@ -386,7 +387,7 @@ export class CacheLife {
     if (!this.#disk.fs.crashed) this.#holders.set(name, hashes);
   }
 
-  async #letGo(): Promise<void> {
+  async #release(): Promise<void> {
     const { names, pins } = this.#machine;
     const name = this.#random.pick([...this.#holders.keys(), '']);
     if (!this.#holders.delete(name)) return;
@@ -437,13 +438,13 @@ const isOdd = (count = 0) => count % 2 === 1;
  * Reads the roots once for each blob that is asked about, and remembers when none needs it. So the second look, and later ones, mix
  * what was true at one moment with what is true at another.
  */
-function readOnce(needed: NeededBlobs): RetainingStoreDeps['needed'] {
+function readOnce(needed: Reachability): RetainingStoreDeps['needed'] {
   const unneeded = new Set<string>();
   return {
     find: (blobs) => needed.find(blobs),
-    async findUnneeded(blobs, rest) {
+    async findUnreachable(blobs, rest) {
       const unknown = blobs.filter((hash) => !unneeded.has(hashKey(hash)));
-      for (const hash of await needed.findUnneeded(unknown, rest)) unneeded.add(hashKey(hash));
+      for (const hash of await needed.findUnreachable(unknown, rest)) unneeded.add(hashKey(hash));
       return blobs.filter((hash) => unneeded.has(hashKey(hash)));
     },
   };

@@ -40,24 +40,24 @@ it('gives back what is deleted while it looks at all parts before it goes on wit
     clock,
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      async findUnneeded(blobs, ...rest) {
+      async findUnreachable(blobs, ...rest) {
         if (asked.push(blobs.length) === 1) {
           await files.delete(fileId);
           clock.advance(limits.collectionDelayMilliseconds);
         }
-        return needed.findUnneeded(blobs, ...rest);
+        return needed.findUnreachable(blobs, ...rest);
       },
     }),
   });
   const file = await files.upload('goes', first);
   fileId = file.fileId;
   const needed = (await plain.usage()).blobs;
-  const parts = Array.from({ length: limits.collectedAtOnceCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
-  for (const part of parts) await plain.write(part, { part: true });
+  const parts = Array.from({ length: limits.gcBatchCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
+  for (const collectable of parts) await plain.write(collectable, { collectable: true });
   const collected = await collector.collectAll();
   // Each step asks again just before it deletes.
   const steps = asked.filter((_, index) => index % 2 === 0);
-  expect(steps).toEqual([limits.collectedAtOnceCountMax, expect.any(Number), expect.any(Number)]);
+  expect(steps).toEqual([limits.gcBatchCountMax, expect.any(Number), expect.any(Number)]);
   expect(steps[1]).toBeLessThanOrEqual(needed);
   expect(collected.blobs).toBe(parts.length + needed);
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
@@ -65,21 +65,21 @@ it('gives back what is deleted while it looks at all parts before it goes on wit
 
 it('gives back all of a file that goes just when the look at all parts comes across its manifest', async () => {
   const clock = new ManualClock();
-  const { collectedAtOnceCountMax: step } = limits;
+  const { gcBatchCountMax: step } = limits;
   let left = 3;
   let fileId = '';
   const { plain, files, collector } = await openRetained({
     clock,
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      async findUnneeded(...question) {
+      async findUnreachable(...question) {
         // Each step asks twice. The file goes when the second step has begun.
         if (--left === 0) await files.delete(fileId);
-        return needed.findUnneeded(...question);
+        return needed.findUnreachable(...question);
       },
     }),
   });
-  for (let i = 0; i < 2 * step; i++) await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  for (let i = 0; i < 2 * step; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   // Half of all parts come in the second step. The manifest has to be one of them, and some of the chunks have not.
   for (let root = ''; root < '9'; ) {
     if (fileId !== '') await files.delete(fileId);
@@ -119,15 +119,15 @@ it('rests less in the background once something was deleted', async () => {
     clock,
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      findUnneeded(...question) {
+      findUnreachable(...question) {
         // Each step asks twice.
-        if (++looksCount === 3) collector.letGo({ mark: async () => true });
-        return needed.findUnneeded(...question);
+        if (++looksCount === 3) collector.release({ mark: async () => true });
+        return needed.findUnreachable(...question);
       },
     }),
   });
-  for (let i = 0; i < 2 * limits.collectedAtOnceCountMax; i++) {
-    await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  for (let i = 0; i < 2 * limits.gcBatchCountMax; i++) {
+    await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   }
   collector.start();
   beginLook();
@@ -140,8 +140,8 @@ it('rests less in the background once something was deleted', async () => {
 it('does not rest in the background while somebody waits for a collection', async () => {
   const { clock, rests, beginLook } = busyClock(limits.backgroundStretchMilliseconds);
   const { plain, collector } = await openRetained({ clock });
-  const count = 3 * limits.collectedAtOnceCountMax;
-  for (let i = 0; i < count; i++) await plain.write(Buffer.from(`a part ${i}`), { part: true });
+  const count = 3 * limits.gcBatchCountMax;
+  for (let i = 0; i < count; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
   collector.start();
   beginLook();
   await collector.collectAll();
@@ -158,9 +158,9 @@ it('tries again soon when another server does not answer', async () => {
     onFailed: (error) => failures.push(error),
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      async findUnneeded(...question) {
+      async findUnreachable(...question) {
         if (failures.length === 0) throw new CairnError('unavailable', 'another server is away');
-        return needed.findUnneeded(...question);
+        return needed.findUnreachable(...question);
       },
     }),
   });
@@ -305,7 +305,7 @@ it('collects nothing while a file cannot be read as a whole', async () => {
   const chunks = new Set(
     (await files.chunks(stored.fileId, { pageSize: 100 })).items.map(({ digest }) => hashHex(digest.hash)),
   );
-  const parts = await plain.list({ limit: 1000, partsOnly: true });
+  const parts = await plain.list({ limit: 1000, collectableOnly: true });
   const manifests = parts.filter(({ hash }) => !chunks.has(hashHex(hash)));
   await plain.delete([(await files.info(stored.fileId)).manifest]);
   await expect(collector.collectAll()).rejects.toThrow('version 1 of the file "film" cannot be read as a whole');

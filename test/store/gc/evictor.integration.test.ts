@@ -63,10 +63,10 @@ it('keeps every promise, and takes nothing new when there is no room left', () =
   }));
 
 it('counts no second that has not passed since it was started', () =>
-  withCache({ bytesMax: mib }, async ({ promises, pass }) => {
-    expect(promises.now).toBe(0);
+  withCache({ bytesMax: mib }, async ({ leases, pass }) => {
+    expect(leases.now).toBe(0);
     pass(2);
-    expect(promises.now).toBe(2);
+    expect(leases.now).toBe(2);
   }));
 
 it('leaves alone what something needs, and parts of files', async () => {
@@ -75,7 +75,7 @@ it('leaves alone what something needs, and parts of files', async () => {
     const random = seededRandom(3);
     const kept: BlobHash[] = [];
     for (let index = 0; index < 20; index++) {
-      const { digest } = await store.write(random.bytes(sizeAt(index)), index % 2 === 0 ? { part: true } : {});
+      const { digest } = await store.write(random.bytes(sizeAt(index)), index % 2 === 0 ? { collectable: true } : {});
       kept.push(digest.hash);
       needed.add(hashHex(digest.hash));
     }

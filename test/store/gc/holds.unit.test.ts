@@ -1,20 +1,20 @@
 import { expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { holdParts, PartHolds, shareHolds } from '../../../src/store/gc/holds.js';
+import { Holds, holdParts, shareHolds } from '../../../src/store/gc/holds.js';
 import { PassedMarks } from '../../../src/store/gc/marks.js';
-import type { Need } from '../../../src/store/gc/root.js';
+import type { Referrer } from '../../../src/store/gc/root.js';
 
-const part = (name: string) => hashBytes(Buffer.from(name));
-const [a, b] = [part('a'), part('b')];
+const collectable = (name: string) => hashBytes(Buffer.from(name));
+const [a, b] = [collectable('a'), collectable('b')];
 
 function begin() {
   const shared = shareHolds();
-  const letGo: Need[] = [];
-  const holds = new PartHolds(shared, (need) => letGo.push(need));
+  const release: Referrer[] = [];
+  const holds = new Holds(shared, (need) => release.push(need));
   const released = async () => {
     const found: string[] = [];
-    for (const need of letGo.splice(0)) await need.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
+    for (const need of release.splice(0)) await need.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
     return found;
   };
   return { shared, holds, released, find: (...parts: BlobHash[]) => holdParts(shared, parts) };

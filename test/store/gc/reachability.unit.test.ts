@@ -9,7 +9,7 @@ import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import { KvState } from '../../../src/meta/kv-state.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../../src/meta/memory-row-db.js';
-import { NeededBlobs } from '../../../src/store/gc/reachability.js';
+import { Reachability } from '../../../src/store/gc/reachability.js';
 import type { RootKind } from '../../../src/store/gc/root.js';
 import { itRandom } from '../../support/it-random.js';
 
@@ -57,11 +57,11 @@ async function begin() {
       success: [{ kind: 'put', key: textKey(key), value: Buffer.concat(needed.map((blob) => blobs[blob]!)) }],
     });
   const remove = (key: string) => kv.txn({ success: [{ kind: 'delete', range: { start: textKey(key) } }] });
-  return { kv, kinds, put, remove, needed: new NeededBlobs({ kv, clock: systemClock, kinds }) };
+  return { kv, kinds, put, remove, needed: new Reachability({ kv, clock: systemClock, kinds }) };
 }
 
 /** By whom each is needed, in the order of the blobs. */
-async function namesOf(needed: NeededBlobs, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
+async function namesOf(needed: Reachability, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
   const found = await needed.find(wanted);
   return Promise.all(wanted.map((blob) => found.get(hashKey(blob))?.describe(blob)));
 }
@@ -75,7 +75,7 @@ itRandom('finds exactly what rows need, whatever came and went', 2, async (rando
     else await put(key, ...Array.from({ length: random.below(5) }, () => random.below(blobs.length)));
     if (random.chance(0.1)) await kv.compact((await kv.status()).revision);
     if (random.chance(0.5)) continue;
-    const unneeded = random.chance(0.5) ? await needed.findUnneeded(blobs) : undefined;
+    const unneeded = random.chance(0.5) ? await needed.findUnreachable(blobs) : undefined;
     const names = await namesOf(needed, blobs);
     if (unneeded !== undefined) expect(unneeded).toEqual(blobs.filter((_, i) => names[i] === undefined));
     const rows = (await Promise.all(kinds.map(({ prefix }) => kv.range(prefixRange(textKey(prefix)))))).flatMap(
@@ -126,7 +126,7 @@ it('finds what has changed while it read all roots', async () => {
     await remove('file/b/2');
   };
   const wanted = [1, 2, 3].map((blob) => blobs[blob]!);
-  expect(await needed.findUnneeded(wanted)).toEqual([blobs[2]]);
+  expect(await needed.findUnreachable(wanted)).toEqual([blobs[2]]);
   expect(await namesOf(needed, wanted)).toEqual(['file/b/1', undefined, 'file/a/1']);
 });
 
@@ -137,13 +137,13 @@ it('looks again into groups that have lost something, and into no others, to tel
   await put('file/b/1', 2);
   await put('file/b/2', 3);
   const all = [1, 2, 3].map((blob) => blobs[blob]!);
-  expect(await needed.findUnneeded(all)).toEqual([]);
+  expect(await needed.findUnreachable(all)).toEqual([]);
   await remove('file/b/1');
   files.read = [];
-  expect(await needed.findUnneeded(all)).toEqual([blobs[2]]);
+  expect(await needed.findUnreachable(all)).toEqual([blobs[2]]);
   await put('file/b/2', 4);
-  expect(await needed.findUnneeded(all)).toEqual([blobs[2], blobs[3]]);
-  expect(await needed.findUnneeded(all)).toEqual([blobs[2], blobs[3]]);
+  expect(await needed.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
+  expect(await needed.findUnreachable(all)).toEqual([blobs[2], blobs[3]]);
   expect(files.read).toEqual(['file/b/2', 'file/b/2', 'file/b/2']);
 });
 
@@ -175,7 +175,7 @@ it('begins anew when it was interrupted below a node', async () => {
       describe: async () => 'the root',
     }),
   };
-  const needed = new NeededBlobs({ kv, clock: systemClock, kinds: [kind] });
+  const needed = new Reachability({ kv, clock: systemClock, kinds: [kind] });
   fails = false;
   await needed.find([blobs[1]!]);
   await put('file/a', 1, 2);
@@ -196,9 +196,9 @@ it.each([
   };
   let current = await metadataWith(blobs[0]!, 3);
   const kv = new Proxy(current, { get: (_, name) => Reflect.get(current, name).bind(current) });
-  const needed = new NeededBlobs({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
-  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[1]]);
+  const needed = new Reachability({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
+  expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[1]]);
   current = await metadataWith(blobs[1]!, writesCount);
   if (isTold) needed.forget();
-  expect(await needed.findUnneeded(blobs.slice(0, 2))).toEqual([blobs[0]]);
+  expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[0]]);
 });

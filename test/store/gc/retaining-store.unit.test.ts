@@ -55,9 +55,9 @@ it('keeps every blob of a file until the file is deleted', async () => {
 
 it('deletes parts alone when it is told to', async () => {
   const { plain, store } = await openRetained();
-  await plain.write(Buffer.from('part'), { part: true });
+  await plain.write(Buffer.from('part'), { collectable: true });
   await plain.write(Buffer.from('own'));
-  expect(await store.delete([hashOf('part'), hashOf('own')], { partsOnly: true })).toEqual([true, false]);
+  expect(await store.delete([hashOf('part'), hashOf('own')], { collectableOnly: true })).toEqual([true, false]);
 });
 
 it('keeps what an earlier version needs, and deletes by force', async () => {
@@ -171,10 +171,10 @@ it('asks again what is needed once nobody stores a need', async () => {
       async find() {
         const found = new Map(roots);
         // Behind the look.
-        if (roots.size === 0) await store.storing(here, async () => void roots.set(hashKey(hash), root));
+        if (roots.size === 0) await store.commitRoot(here, async () => void roots.set(hashKey(hash), root));
         return found;
       },
-      findUnneeded: async (blobs) => [...blobs],
+      findUnreachable: async (blobs) => [...blobs],
     },
   });
   expect(await messageOf(store.delete([hash]))).toContain('needed by the root');
@@ -184,7 +184,7 @@ it('waits for who is storing a need, and holds up who comes after', async () => 
   const { store, files } = await openRetained();
   const order: string[] = [];
   let finish = () => {};
-  const storing = store.storing(here, async () => {
+  const commitRoot = store.commitRoot(here, async () => {
     await new Promise<void>((resolve) => {
       finish = resolve;
     });
@@ -195,9 +195,9 @@ it('waits for who is storing a need, and holds up who comes after', async () => 
   const deleting = store.delete([hashOf('loose')]).then(() => order.push('deleted'));
   // Once the deletion waits.
   await new Promise((resolve) => setTimeout(resolve, 20));
-  const later = store.storing(here, async () => void order.push('stored later'));
+  const later = store.commitRoot(here, async () => void order.push('stored later'));
   finish();
-  await Promise.all([storing, deleting, later]);
+  await Promise.all([commitRoot, deleting, later]);
   expect(order).toEqual(['stored', 'deleted', 'stored later']);
 });
 
@@ -223,10 +223,10 @@ it('follows the metadata for as long as its history goes back', async () => {
 
 it('looks again, when nobody stores a need any more, whether a part is needed', async () => {
   const plain = new MemoryStore();
-  const { digest } = await plain.write(bytes, { part: true });
+  const { digest } = await plain.write(bytes, { collectable: true });
   // Somebody stores a file that needs it, between the two looks.
   const looks = [[digest.hash], []];
-  const needed = { find: async () => new Map(), findUnneeded: async () => looks.shift() ?? [] };
+  const needed = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
   expect(await store.sweep([digest.hash])).toEqual([]);
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
@@ -234,11 +234,11 @@ it('looks again, when nobody stores a need any more, whether a part is needed', 
 
 it('keeps what an upload needs that ends while the rows are read', async () => {
   const plain = new MemoryStore();
-  const { digest } = await plain.write(bytes, { part: true });
+  const { digest } = await plain.write(bytes, { collectable: true });
   let looks = 0;
   const needed = {
     find: async () => new Map(),
-    async findUnneeded(parts: readonly BlobHash[]) {
+    async findUnreachable(parts: readonly BlobHash[]) {
       looks += 1;
       // Its row is stored, but too late for this look.
       if (looks === 2) release();
@@ -259,29 +259,29 @@ it('keeps what an upload needs that ends while the rows are read', async () => {
 it('looks again for what a root needs when another server has begun to delete, and holds that up if need be', async () => {
   const plain = new MemoryStore();
   const kv = await openMemoryKv();
-  const letGo: string[] = [];
-  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const release: string[] = [];
+  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
   const store = new RetainingStore({
     ...{ store: plain, needed, clock: new ManualClock(), kv },
-    onLetGo(need) {
-      void need.mark({ enter: () => true, add: (blob) => void letGo.push(formatHash(blob)) });
+    onReleased(need) {
+      void need.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
     },
   });
-  const part = hashOf('part');
+  const collectable = hashOf('part');
   const held: number[] = [];
   const elsewhere = new DeletionEpoch(kv);
-  const stored = store.storing(
+  const stored = store.commitRoot(
     async () => {
-      held.push((await store.findHeld([part])).length);
+      held.push((await store.findHeld([collectable])).length);
       // Other servers delete without a pause, as long as nothing is held.
       if (held.at(-1) === 0) await elsewhere.begin();
     },
-    (writer) => writer.txn({ success: [{ kind: 'put', key: Buffer.from('root'), value: part }] }),
+    (writer) => writer.txn({ success: [{ kind: 'put', key: Buffer.from('root'), value: collectable }] }),
   );
   expect(await stored).toMatchObject({ succeeded: true });
   expect(held).toEqual([0, 0, 1]);
-  expect(await store.findHeld([part])).toEqual([]);
-  expect(letGo).toEqual([formatHash(part)]);
+  expect(await store.findHeld([collectable])).toEqual([]);
+  expect(release).toEqual([formatHash(collectable)]);
 });
 
 it('refuses what cannot be deleted alone, whoever else deletes at the same time', async () => {
@@ -295,7 +295,7 @@ it('refuses what cannot be deleted alone, whoever else deletes at the same time'
     if (hashes.includes(silent!)) throw failure;
     return stat(hashes, options);
   };
-  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
   const ended: (readonly BlobHash[])[] = [];
   const shared = {
     takesOrders: true,
@@ -320,7 +320,7 @@ it('refuses what cannot be deleted alone, whoever else deletes at the same time'
 it('deletes what is stored again meanwhile, unless that goes on', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
-  const needed = { find: async () => new Map(), findUnneeded: async () => [] };
+  const needed = { find: async () => new Map(), findUnreachable: async () => [] };
   let sparedCount = 1;
   const condemn = async (blobs: readonly BlobHash[]) => ({
     blobs,
@@ -354,7 +354,7 @@ it('has other servers agree that have got a blob while it was found out what nee
       shared = theirs;
       return new Map();
     },
-    findUnneeded: async () => [],
+    findUnreachable: async () => [],
   };
   const store = new RetainingStore({
     ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
@@ -368,7 +368,7 @@ it('asks nobody about blobs that are known to be out of reach', async () => {
   const { digest } = await plain.write(bytes);
   const needed = {
     find: () => Promise.reject(new Error('the metadata was asked')),
-    findUnneeded: async () => [],
+    findUnreachable: async () => [],
   };
   const refusals = (blobs: readonly BlobHash[]) =>
     new Map(blobs.map((blob) => [hashKey(blob), new CairnError('too_few_replicas', 'one of three')]));
@@ -382,12 +382,12 @@ it('asks nobody about blobs that are known to be out of reach', async () => {
 
 it('leaves parts alone that other servers have got while it was found out what needs them', async () => {
   const plain = new MemoryStore();
-  const { digest } = await plain.write(bytes, { part: true });
+  const { digest } = await plain.write(bytes, { collectable: true });
   let shared: SharedBlobs | undefined;
   const condemn = () => Promise.reject(new Error('a deletion was begun'));
   const needed = {
     find: async () => new Map(),
-    async findUnneeded(parts: readonly BlobHash[]) {
+    async findUnreachable(parts: readonly BlobHash[]) {
       shared = { takesOrders: true, condemn };
       return [...parts];
     },
@@ -401,7 +401,7 @@ it('leaves parts alone that other servers have got while it was found out what n
 
 it('says of a part that is being deleted nothing before that is done', async () => {
   const plain = new MemoryStore();
-  const { digest } = await plain.write(bytes, { part: true });
+  const { digest } = await plain.write(bytes, { collectable: true });
   const order: string[] = [];
   const remove = plain.delete.bind(plain);
   plain.delete = async (...args) => {
@@ -411,7 +411,7 @@ it('says of a part that is being deleted nothing before that is done', async () 
     return remove(...args);
   };
   const stats: Promise<unknown>[] = [];
-  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
   expect(await store.sweep([digest.hash])).toEqual([digest.hash]);
   await Promise.all(stats);
@@ -420,12 +420,12 @@ it('says of a part that is being deleted nothing before that is done', async () 
 
 it('stores a part anew that is being deleted while somebody writes it', async () => {
   const plain = new MemoryStore();
-  const { digest } = await plain.write(bytes, { part: true });
-  const needed = { find: async () => new Map(), findUnneeded: async (parts: readonly BlobHash[]) => [...parts] };
+  const { digest } = await plain.write(bytes, { collectable: true });
+  const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
   for (const write of [
-    () => store.write(bytes, { expect: digest, part: true }),
-    () => store.writeMany([{ digest, bytes }], { part: true }),
+    () => store.write(bytes, { expect: digest, collectable: true }),
+    () => store.writeMany([{ digest, bytes }], { collectable: true }),
   ]) {
     let writing: Promise<unknown> | undefined;
     const remove = plain.delete.bind(plain);

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import { BackgroundTime } from '../../../src/base/async/background-time.js';
 import { limits } from '../../../src/base/limits.js';
-import { Pace } from '../../../src/store/gc/throttle.js';
+import { Throttle } from '../../../src/store/gc/throttle.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { backgroundStretchMilliseconds: stretch, backgroundTimeParts: parts } = limits;
+const { backgroundStretchMilliseconds: stretch, backgroundTimeDivisor: parts } = limits;
 
 const restMax = 200;
 
@@ -14,7 +14,7 @@ it.each([
   { worked: restMax, rest: restMax },
 ])('rests for $rest ms after $worked ms of work, and not before', async ({ worked, rest }) => {
   const clock = new ManualClock();
-  const pace = new Pace(clock, new BackgroundTime(clock));
+  const pace = new Throttle(clock, new BackgroundTime(clock));
   for (let round = 0; round < 2; round++) {
     clock.advance(stretch - 1);
     await pace.rest(restMax);

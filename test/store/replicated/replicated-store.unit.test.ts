@@ -239,7 +239,7 @@ describe('a question', () => {
     cluster.hanging.add('c');
     const first = store.open(hash);
     await expect.poll(() => clock.waiting).toBe(1);
-    clock.advance(limits.copyPatienceMilliseconds.least);
+    clock.advance(limits.replicaTimeoutMilliseconds.least);
     expect(await first).toBeUndefined();
     expect(await store.open(hash)).toBeUndefined();
     expect(await store.stat([hash])).toEqual([undefined]);

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
 import { limits } from '../../../src/base/limits.js';
 import { digestBlob } from '../../../src/lib/blake3/hasher.js';
-import { LoneStore } from '../../../src/store/replicated/unreplicated-store.js';
+import { UnreplicatedStore } from '../../../src/store/replicated/unreplicated-store.js';
 import { MemoryCluster, roundPlacement } from '../../support/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
@@ -19,7 +19,7 @@ beforeEach(async () => {
   cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   isReplicated = false;
   const others = cluster.storeAt('a');
-  store = new LoneStore({ store: cluster.stores.get('a')!, isReplicated: () => isReplicated, others });
+  store = new UnreplicatedStore({ store: cluster.stores.get('a')!, isReplicated: () => isReplicated, others });
 });
 afterEach(() => cluster.close());
 

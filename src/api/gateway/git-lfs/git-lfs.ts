@@ -10,12 +10,12 @@
 
 import { Type } from '@sinclair/typebox';
 import { allDone } from '../../../base/async/all-done.js';
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, parseHash, toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Exchange } from '../../http/exchange.js';
-import { type Answer, jsonAnswer } from '../../http/response.js';
+import { type HttpResponse, jsonResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -69,7 +69,12 @@ export function gitLfsRoutes(deps: GatewayDeps): Route[] {
   ];
 }
 
-async function readObject(deps: GatewayDeps, exchange: Exchange, repository: string, oid: BlobHash): Promise<Answer> {
+async function readObject(
+  deps: GatewayDeps,
+  exchange: Exchange,
+  repository: string,
+  oid: BlobHash,
+): Promise<HttpResponse> {
   try {
     return await readSha256(deps, exchange, oid);
   } catch (error) {
@@ -87,7 +92,7 @@ async function sizesOf(
 ): Promise<(number | undefined)[]> {
   // The row of an object also keeps a blob that was stored again as a part.
   const stats = await sha256.stat(oids, operation === 'upload' ? { kept: true } : { held: true });
-  const lookups = new Places(limits.lfsLookupsCountMax);
+  const lookups = new Semaphore(limits.lfsLookupsCountMax);
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // Bytes that another client has stored may be evicted. Only an upload, which needs the right to write, records the object.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
@@ -97,7 +102,7 @@ async function sizesOf(
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }
 
-async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<Answer> {
+async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: string): Promise<HttpResponse> {
   const { operation, objects, hash_algo: algorithm = 'sha256' } = await readJson(exchange, Batch, jsonType);
   if (algorithm !== 'sha256') throw new CairnError('invalid_argument', 'objects are named by their SHA-256 here');
   const oids = objects.map(({ oid, size }) => toDigest(parseHash(oid), size).hash);
@@ -114,8 +119,8 @@ async function answerBatch(deps: GatewayDeps, exchange: Exchange, repository: st
   return lfsAnswer({ transfer: 'basic', objects: described, hash_algo: 'sha256' });
 }
 
-function lfsAnswer(value: unknown): Answer {
-  const answer = jsonAnswer(200, value);
+function lfsAnswer(value: unknown): HttpResponse {
+  const answer = jsonResponse(200, value);
   return { ...answer, headers: { ...answer.headers, 'content-type': jsonType } };
 }
 

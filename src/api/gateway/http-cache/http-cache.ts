@@ -12,14 +12,14 @@ import { readBatches } from '../../http/body-batches.js';
 import type { Exchange } from '../../http/exchange.js';
 import { serveBlob } from '../../http/read-blob.js';
 import { consume, declaredBytes } from '../../http/request-body.js';
-import type { Answer } from '../../http/response.js';
+import type { HttpResponse } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { countedLookup, readValue, refuseWhenFull, writeValue } from '../keyed-values.js';
 import { hasNamedBlobs } from './named-blobs.js';
 
 const blobKey = /^cas\/([0-9a-f]{64})$/;
-const done: Answer = { status: 200, headers: {} };
+const done: HttpResponse = { status: 200, headers: {} };
 
 export function httpCacheRoutes(deps: GatewayDeps): Route[] {
   const nameOf = (namespace: string, key: string) => ({ namespace: `http/${namespace}`, key });
@@ -71,7 +71,7 @@ export function readSha256(
   { sha256, random }: Pick<GatewayDeps, 'sha256' | 'random'>,
   exchange: Exchange,
   hash: BlobHash,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const view = { contentType: 'application/octet-stream', headers: {}, size: undefined };
   return serveBlob({ store: sha256, random }, exchange, hash, view);
 }

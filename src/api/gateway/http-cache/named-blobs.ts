@@ -42,11 +42,15 @@ async function hasOutputsOfValue(deps: GatewayReading, value: Digest, call: Canc
 }
 
 /** `folder` is that of the cache, whose archives lie below it. */
-async function hasArchive({ blobs, notes }: GatewayReading, folder: ReferenceName, value: Digest): Promise<boolean> {
+async function hasArchive(
+  { blobs, keyRecords }: GatewayReading,
+  folder: ReferenceName,
+  value: Digest,
+): Promise<boolean> {
   const info = new TextDecoder().decode(await readWhole(blobs, value));
   const path = /^URL: (nar\/\S+)$/m.exec(info)?.[1];
   if (path === undefined) return true;
-  const archive = await readReference(notes, { ...folder, key: folder.key + path });
+  const archive = await readReference(keyRecords, { ...folder, key: folder.key + path });
   if (archive === undefined) return false;
   const [stat] = await blobs.stat([archive.blob.hash], { held: true });
   return stat !== undefined;

@@ -10,7 +10,7 @@
 import { CairnError, type ErrorCode, errorCode } from '../../../base/errors.js';
 import { readReference } from '../../../names/reference/reference.js';
 import type { Exchange } from '../../http/exchange.js';
-import { type Answer, Refusal } from '../../http/response.js';
+import { type HttpResponse, Refusal } from '../../http/response.js';
 import type { Route, RouteMethod } from '../../http/router.js';
 import type { GatewayDeps } from '../gateway-deps.js';
 import { readValue, writeValue } from '../keyed-values.js';
@@ -34,7 +34,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
         need: 'write',
         handle: (exchange, ...path) =>
           toldAs(exchange, 'permission_denied', 403, async () => {
-            const reference = await readReference(deps.notes, nameOf(path));
+            const reference = await readReference(deps.keyRecords, nameOf(path));
             const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { held: true }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is stored already');
             await writeValue(deps, exchange, nameOf(path));
@@ -54,8 +54,8 @@ async function toldAs(
   exchange: Exchange,
   code: ErrorCode,
   status: number,
-  answer: () => Promise<Answer>,
-): Promise<Answer> {
+  answer: () => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   try {
     return await answer();
   } catch (error) {

@@ -41,7 +41,7 @@ export async function getActionResult(
   call?: Cancelable,
 ): Promise<StoredMessage<typeof ActionResultSchema>> {
   const name = nameOf(request);
-  const reference = await readReference(deps.notes, name);
+  const reference = await readReference(deps.keyRecords, name);
   const result = reference && (await readMessage(deps.blobs, ActionResultSchema, reference.blob));
   const isComplete = result !== undefined && (await hasOutputs(deps, result.message, request.digestFunction, call));
   deps.countLookup(name.namespace, isComplete);

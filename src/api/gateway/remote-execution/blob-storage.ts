@@ -129,7 +129,7 @@ export async function batchReadBlobs(
     }
   });
   const sizes = asked.map((item) => (item instanceof CairnError ? 0 : item.size));
-  refuseLargeBatch(sizes, limits.answerBytesMax);
+  refuseLargeBatch(sizes, limits.responseBytesMax);
   call.held?.take(sizes.reduce((sum, size) => sum + size, 0));
   const outcomes: (Uint8Array | ItemStatus)[] = [];
   for (let start = 0; start < asked.length; start += limits.batchItemsCountMax) {

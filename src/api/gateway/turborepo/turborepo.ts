@@ -14,7 +14,7 @@ import { limits } from '../../../base/limits.js';
 import { type Reference, readReference } from '../../../names/reference/reference.js';
 import type { Exchange } from '../../http/exchange.js';
 import { readBody } from '../../http/request-body.js';
-import { type AnswerHeaders, jsonAnswer } from '../../http/response.js';
+import { jsonResponse, type ResponseHeaders } from '../../http/response.js';
 import type { Route } from '../../http/router.js';
 import { readJson } from '../../http/v1/json-body.js';
 import type { GatewayDeps } from '../gateway-deps.js';
@@ -27,7 +27,7 @@ const keptHeaders = {
   dirtyHash: 'x-artifact-dirty-hash',
 } as const;
 
-const Hashes = Type.Object({ hashes: Type.Array(Type.String(), { maxItems: limits.keysAskedForCountMax }) });
+const Hashes = Type.Object({ hashes: Type.Array(Type.String(), { maxItems: limits.keysRequestedCountMax }) });
 
 export function turborepoRoutes(deps: GatewayDeps): Route[] {
   const nameOf = ({ query }: Exchange, key: string) => {
@@ -37,7 +37,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
   const routes: Route[] = [
     {
       path: '/v8/artifacts/status',
-      methods: { GET: { need: 'read', handle: () => jsonAnswer(200, { status: 'enabled' }) } },
+      methods: { GET: { need: 'read', handle: () => jsonResponse(200, { status: 'enabled' }) } },
     },
     {
       path: '/v8/artifacts/events',
@@ -46,7 +46,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           need: 'read',
           async handle(exchange) {
             for await (const _piece of readBody(exchange));
-            return jsonAnswer(200, {});
+            return jsonResponse(200, {});
           },
         },
       },
@@ -58,7 +58,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           need: 'read',
           async handle(exchange) {
             const { hashes } = await readJson(exchange, Hashes);
-            return jsonAnswer(200, await describeMany(deps, hashes, (hash) => nameOf(exchange, hash)));
+            return jsonResponse(200, await describeMany(deps, hashes, (hash) => nameOf(exchange, hash)));
           },
         },
       },
@@ -75,7 +75,7 @@ export function turborepoRoutes(deps: GatewayDeps): Route[] {
           async handle(exchange, hash) {
             const written = writeValue(deps, exchange, nameOf(exchange, hash), detailsOf(exchange));
             await written.catch((error: Error) => refuseWhenFull(exchange, error));
-            return jsonAnswer(200, { urls: [] });
+            return jsonResponse(200, { urls: [] });
           },
         },
       },
@@ -98,17 +98,17 @@ function detailsOf(exchange: Exchange): Reference['details'] {
   return details;
 }
 
-function headersOf(details: Reference['details']): AnswerHeaders {
+function headersOf(details: Reference['details']): ResponseHeaders {
   const kept = Object.entries(keptHeaders).filter(([name]) => details[name] !== undefined);
   return Object.fromEntries(kept.map(([name, header]) => [header, details[name]!]));
 }
 
 async function describeMany(
-  { notes, blobs }: GatewayDeps,
+  { keyRecords, blobs }: GatewayDeps,
   hashes: readonly string[],
   nameOf: (hash: string) => Parameters<typeof readReference>[1],
 ): Promise<Record<string, unknown>> {
-  const found = await Promise.all(hashes.map((hash) => readReference(notes, nameOf(hash))));
+  const found = await Promise.all(hashes.map((hash) => readReference(keyRecords, nameOf(hash))));
   const known = found.filter((reference) => reference !== undefined);
   const stats = await blobs.stat(known.map(({ blob }) => blob.hash));
   const here = new Set(known.filter((_, index) => stats[index] !== undefined).map(({ blob }) => hashKey(blob.hash)));

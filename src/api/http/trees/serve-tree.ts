@@ -14,11 +14,11 @@ import { TreeReader } from '../../../format/tree/tree-reader.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
-import { answerByCondition } from '../content-response.js';
+import { respondToCondition } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
 import { passivePage } from '../passive-page.js';
 import { immutableHeaders, type ReadBlobDeps, serveBlob } from '../read-blob.js';
-import { type Answer, type AnswerHeaders, jsonAnswer, piecesOf } from '../response.js';
+import { type HttpResponse, jsonResponse, piecesOf, type ResponseHeaders } from '../response.js';
 import { dispositionOf } from '../v1/download-file.js';
 import { archiveBytes, archiveItems, archiveVersion } from './tree-archive.js';
 import { listDirectory } from './tree-listing.js';
@@ -36,7 +36,7 @@ interface ServedTree {
   /** The name of the tree's archive, without its extension. */
   readonly title: string;
   /** Sent with every answer about the tree. */
-  readonly headers: AnswerHeaders;
+  readonly headers: ResponseHeaders;
 }
 
 /** `segment` is a digest, or `@` and a name, as it stands in the URL. */
@@ -57,7 +57,7 @@ export async function serveTree(
   exchange: Exchange,
   segment: string,
   path: string,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const tree = await findTree(deps, exchange, segment);
   const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
@@ -78,8 +78,8 @@ export async function serveTree(
   if (index?.kind === 'file') return serveFile(deps, exchange, tree, index, 'index.html');
   const tag = `"listing-${listingVersion}-${hashHex(root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
-  const unmodified = answerByCondition(exchange, tag, headers);
-  return unmodified ?? jsonAnswer(200, await listDirectory(reader, place.names.join('/')), headers);
+  const unmodified = respondToCondition(exchange, tag, headers);
+  return unmodified ?? jsonResponse(200, await listDirectory(reader, place.names.join('/')), headers);
 }
 
 /** Goes up when the form of listings changes. */
@@ -91,7 +91,7 @@ function serveFile(
   { headers }: ServedTree,
   file: FileItem,
   name: string,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   return serveBlob(deps, exchange, file.digest.hash, {
     contentType: contentTypeOf(name),
     headers,
@@ -112,7 +112,11 @@ function nothingAt(names: readonly string[]): CairnError {
  * The archive begins only when all blobs of the tree are here: asking the store for each is cheap beside sending them. A blob
  * that is deleted later breaks the answer off.
  */
-export async function serveTreeArchive(deps: ServeTreeDeps, exchange: Exchange, segment: string): Promise<Answer> {
+export async function serveTreeArchive(
+  deps: ServeTreeDeps,
+  exchange: Exchange,
+  segment: string,
+): Promise<HttpResponse> {
   const { store } = deps;
   const { signal } = exchange;
   const { root, title, headers: treeHeaders } = await findTree(deps, exchange, segment);
@@ -125,7 +129,7 @@ export async function serveTreeArchive(deps: ServeTreeDeps, exchange: Exchange, 
     'content-disposition': dispositionOf({ name: `${title}.tar` }),
     'accept-ranges': 'none',
   };
-  const unmodified = answerByCondition(exchange, tag, headers);
+  const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return unmodified;
   for await (const { hash } of missingTreeBlobs(store, root, { signal })) {
     throw new CairnError('not_found', `the tree is not complete: blob ${hashHex(hash)} is missing`);

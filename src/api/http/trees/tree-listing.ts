@@ -28,7 +28,7 @@ interface ListedEntry {
 /** The entries in order of their names' bytes, where a directory counts as `name/`. Directories among them are not read. */
 export async function listDirectory(reader: TreeReader, directory: string): Promise<TreeListing> {
   const entries: ListedEntry[] = [];
-  let freeBytes = limits.answerBytesMax;
+  let freeBytes = limits.responseBytesMax;
   for await (const item of listDirectoryItems(reader, directory)) {
     const entry = toEntry(item, directory);
     freeBytes -= Buffer.byteLength(JSON.stringify(entry)) + 1;

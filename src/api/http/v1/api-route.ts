@@ -4,10 +4,10 @@
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
 import { CairnError } from '../../../base/errors.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
-import type { Need } from '../../auth/principal.js';
+import type { Permission } from '../../auth/principal.js';
 import { blobTag, checkConditions, conditionOf, requireConditions } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
-import { type Answer, jsonAnswer } from '../response.js';
+import { type HttpResponse, jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { readJson } from './json-body.js';
 import { readQuery } from './read-query.js';
@@ -30,7 +30,7 @@ interface RouteHead {
   readonly path: string;
   readonly summary: string;
   /** What its callers must be allowed to do. */
-  readonly need: Need;
+  readonly need: Permission;
   /** The handler has the request's conditions checked in the same step as the change. */
   readonly isConditional?: true;
 }
@@ -39,7 +39,7 @@ interface RouteHead {
 export interface RouteMedia {
   /** Media type of the request's body, which the handler reads by itself. */
   readonly takes?: string;
-  /** Media type of the answer's body. The handler makes the whole `Answer` then. */
+  /** Media type of the answer's body. The handler makes the whole `HttpResponse` then. */
   readonly gives?: string;
 }
 
@@ -55,7 +55,7 @@ type Handler = (call: ApiCall<unknown, unknown>) => unknown;
 
 export type ApiRoute = RouteHead & RouteMedia & RouteShapes<TObject, TSchema, TSchema> & { readonly handle: Handler };
 
-/** Checks that a handler fits the shapes. It returns the answer's `data`, or an `Answer` where the route says what it `gives`. */
+/** Checks that a handler fits the shapes. It returns the answer's `data`, or an `HttpResponse` where the route says what it `gives`. */
 export function apiRoute<
   Query extends TObject = TObject,
   Body extends TSchema = TSchema,
@@ -88,13 +88,13 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
   return [...rows.values()];
 }
 
-async function answer(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<Answer> {
+async function answer(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
   const query = readQuery(exchange.query, route.query ?? noQuery);
   const body = route.body && (await readJson(exchange, route.body));
   const checkTag: CheckTag = (tag, modifiedAt) => requireConditions(exchange, tag, modifiedAt);
   const hasConditions = conditionOf(exchange) !== undefined;
   const data = await route.handle({ exchange, path, query, body, checkTag: hasConditions ? checkTag : undefined });
-  return route.gives === undefined ? answerSuccess(exchange, data) : (data as Answer);
+  return route.gives === undefined ? answerSuccess(exchange, data) : (data as HttpResponse);
 }
 
 function envelopeOf(data: unknown): object {
@@ -107,15 +107,15 @@ export function dataTag(data: unknown): string {
 }
 
 /** The answer to a call that succeeded. To a read it has an entity tag, the hash of its text, by which clients may ask again. */
-function answerSuccess(exchange: Exchange, data: unknown): Answer {
+function answerSuccess(exchange: Exchange, data: unknown): HttpResponse {
   const envelope = envelopeOf(data);
   if (exchange.method !== 'GET' && exchange.method !== 'HEAD') {
-    return jsonAnswer(200, envelope, { 'cache-control': 'no-store' });
+    return jsonResponse(200, envelope, { 'cache-control': 'no-store' });
   }
   const etag = dataTag(data);
   const headers = { 'cache-control': 'no-cache', etag };
   const isUnmodified = checkConditions(exchange, etag) === 'not_modified';
-  return isUnmodified ? { status: 304, headers } : jsonAnswer(200, envelope, headers);
+  return isUnmodified ? { status: 304, headers } : jsonResponse(200, envelope, headers);
 }
 
 /** A part of a path. `invalid_argument` if it is not percent-encoded UTF-8. */

@@ -1,6 +1,6 @@
 // All routes of the file API, which follows the LumeoFS document, and the OpenAPI document that describes them to programs.
 
-import { jsonAnswer } from '../response.js';
+import { jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
 import { apiRoute, routerRows } from './api-route.js';
 import { batchRoutes } from './batch-routes.js';
@@ -21,7 +21,7 @@ export function apiV1Routes(deps: ApiV1Deps): Route[] {
       need: 'public',
       summary: 'This description',
       gives: 'application/json',
-      handle: () => jsonAnswer(200, document),
+      handle: () => jsonResponse(200, document),
     }),
   );
   const document = openApiDocument(routes, deps.version);

@@ -9,7 +9,7 @@ import type { FileService } from '../../../names/file/file-service.js';
 import { isServerFault, toLumeoError } from '../../common/error-map.js';
 import { blobTag } from '../conditions.js';
 import type { Exchange } from '../exchange.js';
-import { type Answer, piecesOf } from '../response.js';
+import { type HttpResponse, piecesOf } from '../response.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { dispositionOf } from './download-file.js';
 import type { FileRoutesDeps } from './file-routes.js';
@@ -63,7 +63,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
         file_ids: Type.Array(Type.String(), { minItems: 1, maxItems: limits.batchFilesCountMax }),
       }),
       gives: 'multipart/mixed',
-      handle({ exchange, body }): Answer {
+      handle({ exchange, body }): HttpResponse {
         const boundary = uniqueName(random);
         const pieces = batchPieces(files, exchange, body.file_ids, boundary);
         const headers = { 'content-type': `multipart/mixed; boundary=${boundary}`, 'cache-control': 'no-store' };
@@ -100,7 +100,7 @@ async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExi
   try {
     for await (const part of readFileParts(exchange, limits.batchFilesCountMax)) {
       // Files of one name are stored in their order.
-      await settle(names.has(part.fileName) ? 0 : limits.batchFilesUnderWayCountMax - 1);
+      await settle(names.has(part.fileName) ? 0 : limits.batchFilesInFlightCountMax - 1);
       // Forms often send only the last part of a path, so two files of one name become versions only if the client says so.
       const earlier = ifExists === undefined ? names.get(part.fileName) : undefined;
       if (earlier !== undefined) {

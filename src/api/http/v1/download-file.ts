@@ -9,15 +9,15 @@ import type { OpenFile } from '../../../names/file/open-file.js';
 import type { Part } from '../../flow/read-ahead.js';
 import { codingWeights } from '../accept-encoding.js';
 import { blobTag, lastModified } from '../conditions.js';
-import { answerByCondition, answerContent } from '../content-response.js';
+import { contentResponse, respondToCondition } from '../content-response.js';
 import type { Exchange } from '../exchange.js';
-import { type Answer, piecesOf } from '../response.js';
+import { type HttpResponse, piecesOf } from '../response.js';
 import { inlineManifest } from './inline-manifest.js';
 import { throughZlib } from './through-zlib.js';
 
 const contentType = 'application/octet-stream';
 
-export async function downloadFile(exchange: Exchange, random: Random, file: OpenFile): Promise<Answer> {
+export async function downloadFile(exchange: Exchange, random: Random, file: OpenFile): Promise<HttpResponse> {
   const { info } = file;
   const tag = blobTag(info.manifest);
   const manifest = await inlineManifest(exchange, file);
@@ -32,7 +32,7 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
     vary: 'accept-encoding, origin',
     ...(manifest !== undefined && { 'cairn-manifest': manifest }),
   };
-  const unmodified = answerByCondition(exchange, tag, headers, info.modifiedAt);
+  const unmodified = respondToCondition(exchange, tag, headers, info.modifiedAt);
   if (unmodified !== undefined) return unmodified;
   const takesParts = exchange.method === 'HEAD' || exchange.header('range') !== undefined;
   if (!takesParts && prefersGzip(exchange.header('accept-encoding') ?? '')) {
@@ -47,7 +47,7 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
     const body = piecesOf(throughZlib(bytes, createGzip({ level: constants.Z_BEST_SPEED })));
     return { status: 200, headers: { ...headers, ...encoded }, body };
   }
-  const { parts, ...head } = answerContent(exchange, random, { size: info.size, tag, contentType, headers });
+  const { parts, ...head } = contentResponse(exchange, random, { size: info.size, tag, contentType, headers });
   return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
 }
 

@@ -179,7 +179,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
         const { keep_last: last, keep_daily: daily, keep_weekly: weekly, keep_monthly: monthly } = body;
         const rule = { last, daily, weekly, monthly };
         const pruned = await files.prune(path('file_id'), rule, { before: body.before, isQuestion: body.dry_run });
-        const more = pruned.length === limits.prunedAtOnceCountMax;
+        const more = pruned.length === limits.prunedPerTxnCountMax;
         return { versions: pruned.map((info) => fileDetailsData(info, cluster.copyCount())), more };
       },
     }),

@@ -6,7 +6,7 @@ import { limits } from '../../../base/limits.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { changeConditions } from '../conditions.js';
-import { wantedCopies } from '../write-blob.js';
+import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
 import { storedFile, storedFileData } from './file-shapes.js';
 import { readOnlyFilePart } from './multipart-body.js';
@@ -31,7 +31,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     data: storedFile,
     async handle({ exchange, query, checkTag }) {
       cluster?.refuseWrites();
-      const copiesMin = wantedCopies(exchange);
+      const copiesMin = wantedReplicas(exchange);
       const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
       // When all bytes are here, the file is stored whether the client stays or not.
       const signal = whole === undefined ? exchange.signal : undefined;

@@ -31,7 +31,7 @@ export async function readJson<Shape extends TSchema>(
       throw new CairnError('too_large', `a JSON body has at most ${limits.jsonBodyBytesMax} bytes`);
     }
     // As with RPCs, every request may hold a little without a charge.
-    if (length > limits.laneHeldBytesMax) held.take(piece.length);
+    if (length > limits.fastPathHeldBytesMax) held.take(piece.length);
     pieces.push(new Uint8Array(piece));
   }
   const bytes = concatBytes(pieces.runs);
@@ -39,7 +39,7 @@ export async function readJson<Shape extends TSchema>(
   if (fieldsCount > limits.jsonBodyFieldsCountMax) {
     throw new CairnError('invalid_argument', `a JSON body has at most ${limits.jsonBodyFieldsCountMax} values`);
   }
-  held.take(Math.max(0, fieldsCount * limits.decodedFieldBytes - limits.laneHeldBytesMax));
+  held.take(Math.max(0, fieldsCount * limits.decodedFieldBytes - limits.fastPathHeldBytesMax));
   return checkShape(parseJson(bytes), shape);
 }
 

@@ -7,9 +7,9 @@ import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
-import { type Answer, Refusal } from '../response.js';
+import { type HttpResponse, Refusal } from '../response.js';
 import type { Route } from '../router.js';
-import { wantedCopies } from '../write-blob.js';
+import { wantedReplicas } from '../write-blob.js';
 import { copiesMetadata, TusStore } from './tus-store.js';
 import type { UploadRoutesDeps } from './upload-routes.js';
 
@@ -38,7 +38,7 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     },
   });
 
-  async function handle(exchange: Exchange, method: string): Promise<Answer> {
+  async function handle(exchange: Exchange, method: string): Promise<HttpResponse> {
     const asked = exchange.header('tus-resumable') ?? 'nothing of it';
     if (asked !== version && !['GET', 'HEAD', 'OPTIONS'].includes(method)) {
       const refusal = new CairnError('failed_precondition', `this server speaks tus ${version}, the client ${asked}`);
@@ -89,7 +89,7 @@ function webRequest(exchange: Exchange, method: string): Request {
   headers.set('tus-resumable', version);
   // Some clients write a space behind the comma, and joining two header lines adds one.
   const metadata = (headers.get('upload-metadata') ?? '').split(',').map((pair) => pair.trim());
-  const copies = wantedCopies(exchange);
+  const copies = wantedReplicas(exchange);
   // `@tus/server` hands the store nothing else of the request.
   if (copies !== undefined) metadata.push(`${copiesMetadata} ${btoa(`${copies}`)}`);
   const pairs = metadata.filter((pair) => pair !== '').join(',');

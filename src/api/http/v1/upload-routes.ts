@@ -9,7 +9,7 @@ import { formatChecksum } from '../../../format/chunk/chunk.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
-import { wantedCopies } from '../write-blob.js';
+import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
 import { wrongParameter } from './check-shape.js';
 import { decodedBody, isEncoded } from './decoded-body.js';
@@ -64,7 +64,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       async handle({ body, exchange }) {
         cluster.refuseWrites();
         const { file_name, file_size, chunk_size, content_type, if_exists, sender } = body;
-        const copiesMin = wantedCopies(exchange);
+        const copiesMin = wantedReplicas(exchange);
         const options = { partBytesMax: chunk_size, contentType: content_type, ifExists: if_exists, sender, copiesMin };
         return sessionData(await uploads.create(file_name, file_size, options));
       },

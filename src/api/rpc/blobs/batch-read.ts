@@ -117,7 +117,7 @@ function parse(message: DigestMessage): Planned {
 function fitIntoAnswer(items: readonly Planned[], json: boolean): Planned[] {
   const itemBytes = json ? jsonItemBytes : binaryItemBytes;
   const encodedBytes = (length: number) => (json ? 4 * Math.ceil(length / 3) : length);
-  let freeBytes = limits.answerBytesMax - items.length * (itemBytes + limits.itemMessageCharactersMax);
+  let freeBytes = limits.responseBytesMax - items.length * (itemBytes + limits.itemMessageCharactersMax);
   return items.map((item) => {
     if (item instanceof CairnError) return item;
     const dataBytes = encodedBytes(item.size) - limits.itemMessageCharactersMax;

@@ -31,7 +31,7 @@ export async function batchWrite(
     items.length,
     items.reduce((sum, { data }) => sum + data.length, 0),
   );
-  const options = { signal, part: asParts || undefined, copiesMin: copiesMin || undefined };
+  const options = { signal, collectable: asParts || undefined, copiesMin: copiesMin || undefined };
   const { outcomes, copies } = await writeBatch(store, items.map(toNamedBlob), options);
   const digests = items.map(({ digest }) => digest);
   return { items: batchWritten(digests, outcomes, errors), keptUntilMs: BigInt(until), copies };

@@ -46,7 +46,9 @@ export function blobService(deps: Deps): ServiceImpl<typeof BlobService> {
     list: (request) => listBlobs(deps, request),
     async delete(request) {
       const { force, partsOnly } = request;
-      return { deleted: await store.delete(hashesOf(request), { force, partsOnly: partsOnly || undefined }) };
+      return {
+        deleted: await store.delete(hashesOf(request), { force, collectableOnly: partsOnly || undefined }),
+      };
     },
     async checkDelete(request) {
       const hashes = hashesOf(request);
@@ -96,7 +98,7 @@ async function listBlobs({ store }: Deps, { pageSize, pageToken, after: start, p
   const after = pageToken === '' ? first : toHash(decodePageToken(BlobService.typeName, pageToken));
   // One blob more than the page has room for shows whether there is another page.
   const [listed, usage] = await Promise.all([
-    store.list({ after, limit: count + 1, partsOnly: partsOnly || undefined }),
+    store.list({ after, limit: count + 1, collectableOnly: partsOnly || undefined }),
     store.usage(),
   ]);
   const page = listed.slice(0, count);

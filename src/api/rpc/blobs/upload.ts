@@ -36,8 +36,8 @@ export async function upload(
 }
 
 /** What the first message says of how the blob is to be kept. */
-export function wishesOf(first: UploadRequest | undefined): Pick<WriteOptions, 'part' | 'copiesMin'> {
-  return { part: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
+export function wishesOf(first: UploadRequest | undefined): Pick<WriteOptions, 'collectable' | 'copiesMin'> {
+  return { collectable: first?.asPart || undefined, copiesMin: first?.copiesMin || undefined };
 }
 
 /** The chunks of an upload, and what was wrong with the messages, or with the connection they came on. */
@@ -49,13 +49,13 @@ export async function writeUpload(
   { store, keptUntil }: UploadDeps,
   digest: Digest,
   chunks: ChunkSource,
-  { signal, part, copiesMin }: Pick<WriteOptions, 'signal' | 'part' | 'copiesMin'>,
+  { signal, collectable, copiesMin }: Pick<WriteOptions, 'signal' | 'collectable' | 'copiesMin'>,
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a part is held, and so is the one that will be written.
-  await refuseWhenPresent(store, digest, { copiesMin, ...(part ? { held: true } : { kept: true }) });
+  await refuseWhenPresent(store, digest, { copiesMin, ...(collectable ? { held: true } : { kept: true }) });
   try {
-    const { copies = 0 } = await store.write(chunks, { expect: digest, signal, part, copiesMin });
+    const { copies = 0 } = await store.write(chunks, { expect: digest, signal, collectable, copiesMin });
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };
   } catch (error) {
     // An error in the caller's messages tells more than the error that the store makes of it.

@@ -82,10 +82,10 @@ export class MessageCost {
     this.#held = held;
   }
 
-  /** Counts memory of the message. Up to `laneHeldBytesMax` every call may hold without a charge to the budget. */
+  /** Counts memory of the message. Up to `fastPathHeldBytesMax` every call may hold without a charge to the budget. */
   add(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes <= limits.laneHeldBytesMax) return;
+    if (this.#bytes <= limits.fastPathHeldBytesMax) return;
     try {
       this.#held.take(this.#bytes - this.#chargedBytes);
     } catch (error) {

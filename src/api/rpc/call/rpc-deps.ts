@@ -15,7 +15,7 @@ import type { LiveStreams } from '../../../names/stream/live-streams.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
 import type { Outboards } from '../../../store/cas/outboards/outboards.js';
 import type { AnonymousRequests } from '../../auth/anonymous-requests.js';
-import type { Gate } from '../../auth/authorizer.js';
+import type { Authorizer } from '../../auth/authorizer.js';
 import type { Caller } from '../../auth/credentials.js';
 import type { Principal } from '../../auth/principal.js';
 import type { NodeRequest } from '../../common/request-listener.js';
@@ -76,7 +76,7 @@ export interface RpcDeps {
   /** Asked about every call before its body is read. */
   readonly admit: Admission;
   /** Ends streaming calls whose credentials were revoked; undefined for calls of nodes. */
-  readonly watchRevocation?: Gate['watch'] | undefined;
+  readonly watchRevocation?: Authorizer['watch'] | undefined;
   /** What AccountService works on; undefined where there are no accounts to be kept. */
   readonly accounts?: Pick<AccountServiceDeps, 'accounts' | 'signIn'> | undefined;
   /** What MetaService shows; undefined where there is no metadata. */
@@ -140,7 +140,7 @@ export const nodeRequestKey: ContextKey<NodeRequest | undefined> = createContext
 );
 
 /** What the lane works with: all that a worker thread has. */
-export type LaneDeps = Pick<
+export type FastPathDeps = Pick<
   RpcDeps,
   | 'store'
   | 'outboards'

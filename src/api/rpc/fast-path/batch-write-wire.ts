@@ -12,7 +12,7 @@ export const batchStepCount = 512;
 export interface DecodedBatch {
   readonly blobs: readonly NamedBlob[];
   /** They are to be stored as parts. */
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
 }
 
 /**
@@ -26,7 +26,7 @@ export async function decodeBatchWrite(
   const blobs: NamedBlob[] = [];
   const cursor = new Cursor(message);
   while (cursor.at < message.length) {
-    if (endsWithFlag(message, cursor.at)) return { blobs, part: true };
+    if (endsWithFlag(message, cursor.at)) return { blobs, collectable: true };
     // The generated code has a limit on fields, and the method refuses so many blobs.
     if (blobs.length > limits.batchItemsCountMax) return undefined;
     if (beginsStep(blobs.length)) await betweenSteps();
@@ -42,7 +42,7 @@ export async function decodeBatchWrite(
     blobs.push({ digest: toDigest(hash, size), bytes: message.subarray(cursor.at, dataEnd) });
     cursor.at = dataEnd;
   }
-  return { blobs, part: undefined };
+  return { blobs, collectable: undefined };
 }
 
 function beginsStep(index: number): boolean {

@@ -46,7 +46,7 @@ export async function laneBatchWrite(
 
 async function writeBlobs(
   { store, keptUntil }: Deps,
-  { blobs, part }: DecodedBatch,
+  { blobs, collectable }: DecodedBatch,
   call: LaneCall,
   betweenSteps: () => Promise<void> | undefined,
 ): Promise<Uint8Array> {
@@ -55,7 +55,7 @@ async function writeBlobs(
     blobs.length,
     blobs.reduce((sum, { bytes }) => sum + bytes.length, 0),
   );
-  const { outcomes, copies } = await writeBatch(store, blobs.map(checkedBlob), { signal: call.signal, part });
+  const { outcomes, copies } = await writeBatch(store, blobs.map(checkedBlob), { signal: call.signal, collectable });
   if (outcomes.every((outcome) => typeof outcome === 'boolean')) {
     return encodeBatchWritten(blobs, outcomes, encodeMessage({ items: [], keptUntilMs: until, copies }), betweenSteps);
   }

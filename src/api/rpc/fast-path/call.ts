@@ -2,7 +2,7 @@
 // shutdown, whichever comes first. It is recorded once, when its exchange is closed.
 
 import { Code } from '@connectrpc/connect';
-import type { SpareBuffers } from '../../../base/async/buffer-pool.js';
+import type { BufferPool } from '../../../base/async/buffer-pool.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { Principal } from '../../auth/principal.js';
@@ -15,7 +15,7 @@ import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
 import { MessageCost, messageLimitsOf } from '../call/message-limits.js';
 import type { AnswerEnd, LaneProtocol } from '../call/protocols.js';
-import type { LaneDeps } from '../call/rpc-deps.js';
+import type { FastPathDeps } from '../call/rpc-deps.js';
 import type { LaneExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 
@@ -24,8 +24,8 @@ export class LaneCall implements CallSignal {
   /** Whether the call has to end before it is answered, and why. */
   aborted = false;
   reason: unknown;
-  readonly #deps: LaneDeps;
-  readonly #spares: SpareBuffers;
+  readonly #deps: FastPathDeps;
+  readonly #spares: BufferPool;
   readonly #exchange: LaneExchange;
   readonly #protocol: LaneProtocol;
   readonly #state: CallState;
@@ -48,8 +48,8 @@ export class LaneCall implements CallSignal {
   #waitingAtBytes: number | undefined;
 
   constructor(
-    deps: LaneDeps,
-    spares: SpareBuffers,
+    deps: FastPathDeps,
+    spares: BufferPool,
     exchange: LaneExchange,
     protocol: LaneProtocol,
     method: string,
@@ -84,7 +84,7 @@ export class LaneCall implements CallSignal {
   }
 
   /** The budget for memory beyond what every call has from the start, and the clock. */
-  get memory(): Pick<LaneDeps, 'budget' | 'clock'> {
+  get memory(): Pick<FastPathDeps, 'budget' | 'clock'> {
     const { budget, clock } = this.#deps;
     return { budget, clock };
   }

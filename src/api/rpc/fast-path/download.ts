@@ -43,7 +43,7 @@ function answerNow(
   call: LaneCall,
   { hash, size }: Digest,
 ): Uint8Array[] | undefined {
-  if (size === 0 || size > limits.laneCopiedBytesMax) return undefined;
+  if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
   const envelope = call.lendMemory();
   const start = writeHead(envelope, size, dataTag);
   // A blob of another size is not the one that was asked for.
@@ -61,7 +61,7 @@ export async function answerWithPart(
   // A small blob needs no reading ahead, and no waiting for the caller.
   try {
     const pieces =
-      bytes > limits.laneCopiedBytesMax
+      bytes > limits.fastPathCopiedBytesMax
         ? messagesOf(await handle.read(range), tag)
         : await oneEnvelope(call, handle, range, tag);
     call.throwIfAborted();

@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders } from 'node:http2';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { type Compression, compressionNegotiate } from '@connectrpc/connect/protocol';
 import { compressionGzip } from '@connectrpc/connect-node';
-import { SpareBuffers } from '../../../base/async/buffer-pool.js';
+import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
@@ -16,14 +16,14 @@ import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
 import type { KvStore } from '../../../meta/kv.js';
-import { needOfMethod } from '../../auth/method-permissions.js';
+import { permissionOfMethod } from '../../auth/method-permissions.js';
 import { isHost } from '../../common/authority.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
 import { remoteMethods } from '../../gateway/remote-execution/fast-path-methods.js';
 import { logException } from '../../listener/contain-errors.js';
 import { boundedDeadline } from '../call/deadline.js';
 import { type LaneProtocol, laneProtocol } from '../call/protocols.js';
-import type { LaneDeps } from '../call/rpc-deps.js';
+import type { FastPathDeps } from '../call/rpc-deps.js';
 import { metaCalls } from '../services/meta-service.js';
 import { laneBatchRead } from './batch-read.js';
 import { laneBatchWrite } from './batch-write.js';
@@ -88,16 +88,16 @@ function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, h
 
 const acceptedCompression: Compression[] = [compressionGzip];
 
-export class Lane {
-  readonly #deps: LaneDeps;
+export class FastPath {
+  readonly #deps: FastPathDeps;
   /** By path. */
   readonly #methods: ReadonlyMap<string, LaneMethod>;
   readonly #calls = new Map<LaneCall, LaneMethod>();
   #isChecking = false;
   readonly #memory = new MessageMemory();
-  readonly #spares = new SpareBuffers(messageHeadBytesMax + limits.laneCopiedBytesMax, limits.laneSparesCountMax);
+  readonly #spares = new BufferPool(messageHeadBytesMax + limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
 
-  constructor(deps: LaneDeps) {
+  constructor(deps: FastPathDeps) {
     this.#deps = deps;
     // Only the owner's thread has the metadata.
     const methods = [
@@ -184,7 +184,7 @@ export class Lane {
       call.admitted(principal);
       // Only a call that streams in both directions has no end of its own.
       if (needsHttp2)
-        stopWatching = this.#deps.watchRevocation?.(principal, needOfMethod(name), () => exchange.destroy());
+        stopWatching = this.#deps.watchRevocation?.(principal, permissionOfMethod(name), () => exchange.destroy());
       const isGzip = isCompressed(exchange, protocol);
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(

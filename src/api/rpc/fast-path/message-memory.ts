@@ -23,7 +23,8 @@ export class MessageMemory {
   }
 
   #take(length: number): Uint8Array {
-    if (length < limits.laneSpareBytesMin || length > limits.laneSpareBytesMax) return new Uint8Array(length);
+    if (length < limits.fastPathPooledBufferBytesMin || length > limits.fastPathPooledBufferBytesMax)
+      return new Uint8Array(length);
     const fitting = pieceBytes(length);
     const index = this.#spares.findLastIndex((spare) => spare.length === fitting);
     if (index < 0) return new Uint8Array(fitting);
@@ -33,16 +34,17 @@ export class MessageMemory {
 
   /** Takes back the memory of a message, which must not be used any more. */
   release({ buffer }: Uint8Array): void {
-    if (buffer.byteLength > limits.laneSpareBytesMax || pieceBytes(buffer.byteLength) !== buffer.byteLength) return;
+    if (buffer.byteLength > limits.fastPathPooledBufferBytesMax || pieceBytes(buffer.byteLength) !== buffer.byteLength)
+      return;
     this.#spares.push(new Uint8Array(buffer));
     this.#spareBytes += buffer.byteLength;
-    while (this.#spareBytes > limits.laneSparesBytesMax) this.#spareBytes -= this.#spares.shift()!.length;
+    while (this.#spareBytes > limits.fastPathPoolBytesMax) this.#spareBytes -= this.#spares.shift()!.length;
   }
 }
 
 /** Length of the smallest piece that holds so many bytes. */
 function pieceBytes(length: number): number {
-  let bytes: number = limits.laneSpareBytesMax;
-  while (bytes / 2 >= Math.max(length, limits.laneSpareBytesMin)) bytes /= 2;
+  let bytes: number = limits.fastPathPooledBufferBytesMax;
+  while (bytes / 2 >= Math.max(length, limits.fastPathPooledBufferBytesMin)) bytes /= 2;
   return bytes;
 }

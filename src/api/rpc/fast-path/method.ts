@@ -1,11 +1,11 @@
 // A call that the lane serves.
 
-import type { LaneDeps } from '../call/rpc-deps.js';
+import type { FastPathDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import type { RequestMessages } from './request-messages.js';
 
 /** Sends the answer but for its last bytes, and returns those. */
-export type Serve = (deps: LaneDeps, call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
+export type Serve = (deps: FastPathDeps, call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
 
 export interface LaneMethod {
   /** `package.Service/Method`. */

@@ -2,7 +2,7 @@
 
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { openSlice } from '../blobs/read-slice.js';
-import type { LaneDeps } from '../call/rpc-deps.js';
+import type { FastPathDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { messagesOf } from './download.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -11,7 +11,7 @@ const readRequest = messageReader(ReadSliceRequestSchema);
 
 /** Sends the whole answer but its end. */
 export async function laneReadSlice(
-  deps: LaneDeps,
+  deps: FastPathDeps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {

@@ -39,7 +39,7 @@ export class RequestEnvelopes {
     if (this.#discarding) return;
     this.reader.push(piece);
     this.onChange();
-    if (this.reader.heldBytes < limits.laneHeldBytesMax) return;
+    if (this.reader.heldBytes < limits.fastPathHeldBytesMax) return;
     this.#isPaused = true;
     this.#exchange.pause();
   }

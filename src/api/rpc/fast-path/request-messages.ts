@@ -97,7 +97,8 @@ export class RequestMessages {
     const { envelopes } = this;
     return new Promise((resolve) => {
       envelopes.onChange = () => {
-        if (!envelopes.hasEnded && !envelopes.hasFailed && envelopes.reader.heldBytes < limits.laneHeldBytesMax) return;
+        if (!envelopes.hasEnded && !envelopes.hasFailed && envelopes.reader.heldBytes < limits.fastPathHeldBytesMax)
+          return;
         envelopes.onChange = () => {};
         resolve();
       };

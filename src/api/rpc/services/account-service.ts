@@ -50,7 +50,7 @@ export function accountService(deps: AccountServiceDeps): ServiceImpl<typeof Acc
     },
     async logout({ refreshToken }, context) {
       if (refreshToken !== '') await signIn.logout(refreshToken);
-      else await signIn.logoutOf(await accounts.gate.admit(context.values.get(callerKey), 'account'));
+      else await signIn.logoutOf(await accounts.authorizer.admit(context.values.get(callerKey), 'account'));
       return {};
     },
     async getUser(_, context) {

@@ -9,8 +9,8 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { AgentService, TakeBlobRequest } from '../../../gen/cairn/v1/agent_service_pb.js';
 import type { LocalStore } from '../../../store/cas/local-store.js';
-import type { NodeNotes } from '../../../store/replicated/key-records/node-key-records.js';
-import type { SweptNode } from '../../../store/replicated/replica/delete-participant.js';
+import type { NodeKeyRecords } from '../../../store/replicated/key-records/node-key-records.js';
+import type { DeleteParticipant } from '../../../store/replicated/replica/delete-participant.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
 import { concurrently } from '../call/concurrently.js';
@@ -39,20 +39,20 @@ export interface AgentDeps {
   /** Stores a blob on this node alone. */
   take(
     source: AsyncIterable<Uint8Array>,
-    options: Pick<WriteOptions, 'expect' | 'part' | 'signal'>,
+    options: Pick<WriteOptions, 'expect' | 'collectable' | 'signal'>,
   ): Promise<WriteResult>;
   /** For those who ask this node. */
   readonly beginHold: HoldPartsDeps['beginHold'];
   /** `failed_precondition` where no other node has these blobs. */
-  swept(): SweptNode;
+  swept(): DeleteParticipant;
   /** The same. */
-  notes(): NodeNotes;
+  keyRecords(): NodeKeyRecords;
 }
 
 const noNote = new Uint8Array(0);
 
 export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeof AgentService> {
-  const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, notes } = deps;
+  const { nodeId, version, store, clock, freeBytes, fill, writesSettled, swept, keyRecords } = deps;
   return {
     async describe() {
       const { blobs, bytes } = await store.usage();
@@ -120,20 +120,20 @@ export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeo
       return { deleted: [...deleted], spared: [...spared] };
     },
     async readNotes({ keys }) {
-      const found = await notes().readNotes(checkedHashes(keys));
+      const found = await keyRecords().readNotes(checkedHashes(keys));
       return { contents: found.map((note) => note ?? noNote) };
     },
     async mergeNotes(request) {
       const keys = checkedHashes(request.notes.map(({ key }) => key));
-      await notes().mergeNotes(request.notes.map(({ content }, index) => ({ key: keys[index]!, bytes: content })));
+      await keyRecords().mergeNotes(request.notes.map(({ content }, index) => ({ key: keys[index]!, bytes: content })));
       return {};
     },
     async listOwnNotes({ after }) {
-      const found = await notes().listNotes(after.length === 0 ? undefined : toHash(after));
+      const found = await keyRecords().listNotes(after.length === 0 ? undefined : toHash(after));
       return { notes: found.map(({ key, bytes }) => ({ key, content: bytes })) };
     },
     async findReferences({ hashes }) {
-      const found = await notes().findReferences(checkedHashes(hashes));
+      const found = await keyRecords().findReferences(checkedHashes(hashes));
       return { references: found.map(({ blob, namespace, key }) => ({ hash: blob, namespace, key })) };
     },
   };
@@ -157,7 +157,7 @@ async function takeBlob(
     }
   }
   const expect = first.expectedHash.length === 0 ? undefined : { hash: toHash(first.expectedHash) };
-  return take(pieces(), { expect, part: first.asPart || undefined, signal });
+  return take(pieces(), { expect, collectable: first.asPart || undefined, signal });
 }
 
 function checkedHashes(hashes: readonly Uint8Array[]): BlobHash[] {

@@ -37,7 +37,10 @@ export interface ClusterDeps {
   readonly nodeId: string;
   readonly health: ClusterHealthSource;
   readonly nodes: Nodes;
-  readonly member: Pick<ClusterMember, 'known' | 'register' | 'heartbeat' | 'tellSteward' | 'turn' | 'stewardId'>;
+  readonly member: Pick<
+    ClusterMember,
+    'known' | 'register' | 'heartbeat' | 'notifyCoordinator' | 'turn' | 'coordinatorId'
+  >;
   /** How many nodes keep each blob; 0 where each keeps its own. */
   replicas(): number;
   /** Groups of blobs of which some node lacks copies, counted for each such node. */
@@ -92,7 +95,7 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
         replicas: deps.replicas(),
         groupsBehind: deps.groupsBehind(),
         healthy: health.state === 'ok',
-        stewardNodeId: member.stewardId ?? '',
+        stewardNodeId: member.coordinatorId ?? '',
         health: toHealthMessage(health),
       };
     },
@@ -165,7 +168,7 @@ async function heartbeat({ nodes, member, clock, placementEpoch }: ClusterServic
   const stats = fromStatsMessage(request.stats);
   const interval =
     stewardTurn === 0n
-      ? await member.tellSteward(nodeId, stats)
+      ? await member.notifyCoordinator(nodeId, stats)
       : await member.heartbeat(Number(stewardTurn), nodeId, stats);
   const orders = { maintenance: [NodeOrder.REFUSE_WRITES], draining: [NodeOrder.REFUSE_WRITES, NodeOrder.DRAIN] };
   return {

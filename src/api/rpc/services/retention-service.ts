@@ -3,7 +3,7 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { ListedNote, Note } from '../../../base/key-record-store.js';
+import type { KeyRecord, ListedKeyRecord } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
 import {
   MeasureNamesResponse_Name_Kind as Kind,
@@ -24,15 +24,15 @@ import { pinCalls } from './pin-calls.js';
 export interface RetentionDeps extends Pick<HoldPartsDeps, 'beginHold'> {
   readonly pins: Pins;
   /** What is noted beside the blobs, in order of keys, from behind `after`; none mean the end. */
-  listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedNote[]>;
-  writeNotes(notes: readonly Note[]): Promise<void>;
+  listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
+  writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /** Fails while the metadata may lack roots. */
   checkMetadata(): Promise<void>;
   readonly usage: Pick<UsageMeter, 'measure'>;
   readonly collector: Pick<Collector, 'collectAll'>;
   readonly unclassified: Pick<UnclassifiedBlobs, 'allowEviction'>;
   /** In words; undefined for a blob that nothing needs. */
-  whatNeeds(blob: BlobHash): Promise<string | undefined>;
+  referrersOf(blob: BlobHash): Promise<string | undefined>;
 }
 
 export interface RetentionServiceDeps extends RetentionDeps, HoldPartsDeps, TreeCheckDeps, MissingDigestsDeps {
@@ -65,7 +65,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
       const [[kept], handle] = await Promise.all([store.stat([hash], { kept: true }), store.open(hash)]);
       await handle?.close();
-      const neededBy = handle && (await deps.whatNeeds(hash));
+      const neededBy = handle && (await deps.referrersOf(hash));
       return { present: handle !== undefined, kept: kept !== undefined, neededBy: neededBy ?? '', keptUntilMs };
     },
     async *measureNames(_request, { signal }) {
@@ -78,11 +78,11 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
       yield { totalBytes: BigInt(totalBytes) };
     },
     ...pinCalls(deps),
-    async writeNotes({ notes }) {
-      if (notes.length > limits.notesInAnswerCountMax) {
-        throw new CairnError('invalid_argument', `a request has at most ${limits.notesInAnswerCountMax} notes`);
+    async writeNotes({ notes: keyRecords }) {
+      if (keyRecords.length > limits.keyRecordsInResponseCountMax) {
+        throw new CairnError('invalid_argument', `a request has at most ${limits.keyRecordsInResponseCountMax} notes`);
       }
-      await deps.writeNotes(notes.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
+      await deps.writeNotes(keyRecords.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
       return {};
     },
     async checkMetadata() {
@@ -91,7 +91,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     },
     async listNotes({ after }) {
       const behind = after.length === 0 ? undefined : toHash(after);
-      const found = await deps.listNotes(behind, limits.notesInAnswerCountMax);
+      const found = await deps.listNotes(behind, limits.keyRecordsInResponseCountMax);
       // A damaged one says nothing any more, and its empty value is passed over.
       return { notes: found.map(({ key, bytes = new Uint8Array(0) }) => ({ key, value: bytes })) };
     },

@@ -23,7 +23,7 @@ export interface ScrubServiceDeps extends ScrubDeps {
   readonly store: Pick<BlobStore, 'usage'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Undefined where there is no metadata that could need blobs. */
-  readonly retention?: { whatNeeds(blob: BlobHash): Promise<string | undefined> } | undefined;
+  readonly retention?: { referrersOf(blob: BlobHash): Promise<string | undefined> } | undefined;
 }
 
 export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubService> {
@@ -64,7 +64,7 @@ export function scrubService(deps: ScrubServiceDeps): ServiceImpl<typeof ScrubSe
           yield {
             digest: toDigestMessage(digest),
             damaged: ranges.map(({ start, end }) => ({ start: BigInt(start), length: BigInt(end - start) })),
-            neededBy: (await retention?.whatNeeds(digest.hash)) ?? '',
+            neededBy: (await retention?.referrersOf(digest.hash)) ?? '',
           };
         }
         after = found.at(-1)?.hash;

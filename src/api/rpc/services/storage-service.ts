@@ -54,11 +54,11 @@ async function readAll(deps: StorageServiceDeps, request: Read_Request, signal: 
   for await (const place of deps.numberedFiles.places(file, start, end)) {
     places.push(place);
     bytes += headBytes + (place.block?.bytes ?? 0);
-    if (bytes > limits.answerBytesMax) {
+    if (bytes > limits.responseBytesMax) {
       throw new CairnError('too_large', 'these blocks do not fit into one answer: StreamRead sends any number');
     }
   }
-  return concurrently(places, limits.blocksAtOnceCountMax, signal, (place) => readBlock(deps.store, place));
+  return concurrently(places, limits.blocksConcurrencyMax, signal, (place) => readBlock(deps.store, place));
 }
 
 /** The version that is asked for, and from which place to before which. */
@@ -126,7 +126,7 @@ async function writeStream(
         throw new CairnError('too_large', `one call appends at most ${limits.blocksPerStreamCountMax} blocks`);
       }
       checkSize(mode.value);
-      await blocks.at(-limits.blocksAtOnceCountMax);
+      await blocks.at(-limits.blocksConcurrencyMax);
       const stored = added.add(mode.value);
       // It is told when the block is waited for.
       stored.catch(() => {});

@@ -106,7 +106,7 @@ const answerRestBytes = 8 * 1024;
 /** At most `count` entries, and no more than fit one answer; but at least one, if there is any. */
 async function takePage<T>(entries: AsyncIterable<T>, count: number, bytesOf: (entry: T) => number): Promise<Page<T>> {
   const taken: T[] = [];
-  let freeBytes = limits.answerBytesMax - answerRestBytes;
+  let freeBytes = limits.responseBytesMax - answerRestBytes;
   for await (const entry of entries) {
     freeBytes -= bytesOf(entry);
     if (taken.length === count || (freeBytes < 0 && taken.length > 0)) return { entries: taken, goesOn: true };

@@ -100,7 +100,7 @@ export class SliceDecoder {
     if (walk === undefined) this.#begin(node);
     else if (walk.isGroup(walk.next!)) {
       const { start } = walk.next!;
-      walk.takeGroup(node);
+      walk.takePartition(node);
       const { start: from, end = Number.POSITIVE_INFINITY } = this.#wanted;
       return node.subarray(Math.max(0, from - start), Math.max(0, end - start));
     } else walk.takeParent(node);
@@ -115,7 +115,7 @@ export class SliceDecoder {
     this.#walk = new SliceWalk(this.#hasher, digest, { start, end }, this.#bytesOfGroup);
     this.#size = digest.size;
     // The empty blob's only group has no bytes that could arrive.
-    if (digest.size === 0) this.#walk.takeGroup(noBytes);
+    if (digest.size === 0) this.#walk.takePartition(noBytes);
   }
 
   #damage(what: string): CairnError {

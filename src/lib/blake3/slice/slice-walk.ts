@@ -68,7 +68,7 @@ export class SliceWalk {
   }
 
   /** Passes the next node, a group. `corrupt` when its hash is wrong. */
-  takeGroup(bytes: Uint8Array): void {
+  takePartition(bytes: Uint8Array): void {
     const node = this.passGroup();
     if (hashesEqual(this.#hasher.hash(bytes, node.start, this.#isRoot(node)), node.hash)) return;
     throw this.#damage('the bytes', node);

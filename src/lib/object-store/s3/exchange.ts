@@ -24,7 +24,7 @@ export interface HttpRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: HttpBody;
   /** Longer answers fail with `too_large`. */
-  readonly answerBytesMax: number;
+  readonly responseBytesMax: number;
   readonly silenceMillisecondsMax: number;
   /** Its reason becomes the error. */
   readonly signal: AbortSignal;
@@ -109,15 +109,15 @@ function drained(sent: ClientRequest): Promise<void> {
 
 function readAnswer(
   answer: IncomingMessage,
-  { method, answerBytesMax }: Pick<HttpRequest, 'method' | 'answerBytesMax'>,
+  { method, responseBytesMax }: Pick<HttpRequest, 'method' | 'responseBytesMax'>,
 ): Promise<HttpAnswer> {
   const { statusCode: status = 0, headers } = answer;
   return new Promise((resolve, reject) => {
     const pieces: Uint8Array[] = [];
     let size = 0;
     const checkSize = (bytes: number) => {
-      if (bytes > answerBytesMax)
-        reject(new CairnError('too_large', `an answer has more than ${answerBytesMax} bytes`));
+      if (bytes > responseBytesMax)
+        reject(new CairnError('too_large', `an answer has more than ${responseBytesMax} bytes`));
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
     answer.on('data', (piece: Uint8Array) => {

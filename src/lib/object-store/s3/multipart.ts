@@ -59,7 +59,7 @@ async function sendParts(
     }
   };
   let failure: { readonly error: unknown } | undefined;
-  const senders = Array.from({ length: limits.objectPartsAtOnceCountMax }, () =>
+  const senders = Array.from({ length: limits.objectPartsConcurrencyMax }, () =>
     sendSome().catch((error) => {
       failure ??= { error };
       failed.abort();

@@ -129,7 +129,7 @@ export class S3Calls {
       path: path!,
       headers: headers as Record<string, string>,
       body,
-      answerBytesMax: isObject ? limits.objectReadBytesMax : limits.objectAnswerBytesMax,
+      responseBytesMax: isObject ? limits.objectReadBytesMax : limits.objectResponseBytesMax,
       silenceMillisecondsMax,
       signal,
     });

@@ -61,8 +61,8 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async delete(names: readonly string[]): Promise<void> {
-    for (let start = 0; start < names.length; start += limits.objectsDeletedAtOnceCountMax) {
-      const some = names.slice(start, start + limits.objectsDeletedAtOnceCountMax);
+    for (let start = 0; start < names.length; start += limits.objectDeleteBatchCountMax) {
+      const some = names.slice(start, start + limits.objectDeleteBatchCountMax);
       if (some.length > 1 && !this.#deletesSingly) await this.#deleteTogether(some);
       else for (const name of some) await this.#deleteOne(name);
     }

@@ -41,7 +41,7 @@ export async function assumeRole(
     return await repeatAttempts(deps, signal, async (silenceMillisecondsMax) => {
       const answer = await exchange({
         ...{ agent, origin, method: 'POST', path: '/', headers, body: [body] },
-        ...{ answerBytesMax: limits.objectAnswerBytesMax, silenceMillisecondsMax, signal },
+        ...{ responseBytesMax: limits.objectResponseBytesMax, silenceMillisecondsMax, signal },
       });
       const refusal = refusalIn(answer, false);
       if (refusal !== undefined) throw refusalError(refusal, answer);

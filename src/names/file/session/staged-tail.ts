@@ -107,7 +107,7 @@ export class TailSpill implements ChunkSpill {
   }
 
   async finish(): Promise<Digest> {
-    return (await this.#store.write(this.#whole(), { part: true })).digest;
+    return (await this.#store.write(this.#whole(), { collectable: true })).digest;
   }
 
   /** The chunk without a byte that may follow it in the tail, and belongs to the next chunk. */

@@ -15,7 +15,7 @@ import type { PageOf, PageRequest, StoredFile } from '../file-info.js';
 import { checkContentType, checkFileName } from '../file-name.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { firstChunks } from '../list-chunks.js';
-import { CopyingStore } from '../min-replicas-store.js';
+import { MinReplicasStore } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
 import { readPage, resolvePage } from '../page.js';
 import type { Beside } from '../put-versions.js';
@@ -319,7 +319,7 @@ export class UploadSessions {
   }
 
   #storeFor({ copiesMin }: Pick<UploadRow, 'copiesMin'>): BlobStore {
-    return copiesMin ? new CopyingStore(this.#deps.store, copiesMin) : this.#deps.store;
+    return copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
   }
 
   /** What ends a session in the transaction that adds its version. */

@@ -12,7 +12,7 @@ import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js
 
 export interface DropDeps {
   readonly store: Pick<BlobStore, 'open'>;
-  readonly retention: Pick<Retention, 'letGo'>;
+  readonly retention: Pick<Retention, 'release'>;
   readonly kv: KvStore;
   readonly staging: StagingArea;
 }
@@ -39,7 +39,7 @@ export async function dropUpload({ store, retention, kv, staging }: DropDeps, he
   const saved = await kv.get(uploadKeys.chunks(uploadId));
   const { succeeded } = await kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
   if (!succeeded) return;
-  if (saved !== undefined) retention.letGo(savedNeed(store, saved.value));
+  if (saved !== undefined) retention.release(savedNeed(store, saved.value));
   if (tail !== undefined) await staging.remove(tail.name);
 }
 

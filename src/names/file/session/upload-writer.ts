@@ -201,7 +201,7 @@ export class UploadWriter {
     const sha256 = Buffer.from(this.#writer.openSha256()).toString('hex');
     const row = { ...(await staged.sync()), sha256 };
     if (!this.#deps.isShared()) return row;
-    const { digest } = await this.#deps.store.write(staged.pieces(), { part: true });
+    const { digest } = await this.#deps.store.write(staged.pieces(), { collectable: true });
     this.#tailBlob = digest.hash;
     return { ...row, blob: formatHash(digest.hash) };
   }

@@ -3,7 +3,7 @@
 // when it has a successor. One process may write at a time; a second one is noticed when it saves.
 
 import { join } from 'node:path';
-import type { PlaceStore } from '../../../backup/repository.js';
+import type { RepositoryStore } from '../../../backup/repository.js';
 import type { Clock } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -15,7 +15,7 @@ import { prefixRange, textKey } from '../../../meta/keys.js';
 import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
-import { nameBehind, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
+import { nameAfter, sessionsPrefix, storeIdKey } from '../../../store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../store/bucket/log/heartbeat.js';
 import { openBucketStore } from '../../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../../store/cas/rows/level-index.js';
@@ -33,7 +33,7 @@ export interface BucketBackupDeps {
   readonly logger: ReturnType<typeof createLogger>;
 }
 
-export async function openBucketBackup(deps: BucketBackupDeps): Promise<PlaceStore> {
+export async function openBucketBackup(deps: BucketBackupDeps): Promise<RepositoryStore> {
   const { objects, isWritten, clock, random, logger } = deps;
   const directory = await makeScratchDirectory();
   const closers = new Closers();
@@ -58,7 +58,7 @@ export async function openBucketBackup(deps: BucketBackupDeps): Promise<PlaceSto
     }
     // Nobody else uses this copy of the metadata. Whoever was at work when it was saved was broken off.
     for (const { key } of (await kv.range(prefixRange(textKey(sessionsPrefix)))).items) {
-      await kv.txn({ success: endOfSession(nameBehind(sessionsPrefix, key)) });
+      await kv.txn({ success: endOfSession(nameAfter(sessionsPrefix, key)) });
     }
     await fs.makeDirectory(join(directory, 'bucket'));
     const { indexMemoryBytes, maintenanceIntervalMilliseconds } = serverConfig();

@@ -1,10 +1,10 @@
 // Opens where backups are: a data directory of their own, or a bucket.
 
 import { join } from 'node:path';
-import { BackupPlace, type PlaceStore } from '../../../backup/repository.js';
+import { BackupRepository, type RepositoryStore } from '../../../backup/repository.js';
 import { systemClock } from '../../../base/clock.js';
 import { assert, CairnError } from '../../../base/errors.js';
-import type { NoteStore } from '../../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../../base/key-record-store.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { systemRandom } from '../../../base/random.js';
 import { ensureClusterId } from '../../../cluster/cluster-id.js';
@@ -18,7 +18,7 @@ import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
 import { LocalStore } from '../../../store/cas/local-store.js';
-import { MetadataWitness } from '../../../store/gc/known-metadata.js';
+import { MetadataRollbackGuard } from '../../../store/gc/known-metadata.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
 import { dataKinds } from '../../data-kinds.js';
@@ -37,17 +37,17 @@ const machine = { clock: systemClock, random: systemRandom };
  * `place` is a directory, or `s3://BUCKET/FOLDER`. `isWritten`: a place that is new is made; otherwise it is `not_found`. Throws
  * `failed_precondition` when the place has other things, or another process uses it.
  */
-export async function openPlace(place: string, isWritten: boolean): Promise<BackupPlace> {
+export async function openRepository(place: string, isWritten: boolean): Promise<BackupRepository> {
   const open = place.startsWith('s3://') ? openBucket : openDirectory;
-  return BackupPlace.open({ ...machine, ...(await open(place, isWritten)), kinds: dataKinds });
+  return BackupRepository.open({ ...machine, ...(await open(place, isWritten)), kinds: dataKinds });
 }
 
-async function openBucket(url: string, isWritten: boolean): Promise<PlaceStore> {
+async function openBucket(url: string, isWritten: boolean): Promise<RepositoryStore> {
   const objects = await openObjectStore(url, { ...machine, ...surroundings });
   return openBucketBackup({ ...machine, objects, isWritten, logger: createLogger('warn') });
 }
 
-async function openDirectory(data: string, isWritten: boolean): Promise<PlaceStore> {
+async function openDirectory(data: string, isWritten: boolean): Promise<RepositoryStore> {
   const names = await nodeFileSystem.list(data);
   if (!isWritten && !names.includes('CAIRN')) throw new CairnError('not_found', `there is no backup in ${data}`);
   if (!isWritten && (await isReadOnly(data))) return openReadOnly(data);
@@ -59,7 +59,7 @@ async function openDirectory(data: string, isWritten: boolean): Promise<PlaceSto
 }
 
 /** LevelDB writes when it is opened, so a copy of the metadata is, which has links to the large files. */
-async function openReadOnly(directory: string): Promise<PlaceStore> {
+async function openReadOnly(directory: string): Promise<RepositoryStore> {
   const closers = new Closers();
   try {
     const copy = await makeScratchDirectory();
@@ -77,7 +77,10 @@ async function openReadOnly(directory: string): Promise<PlaceStore> {
 }
 
 /** Opens a data directory that no server has open, or makes it. */
-export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceStore & { readonly notes: NoteStore }> {
+export async function openStopped(
+  data: string,
+  fs?: FileSystem,
+): Promise<RepositoryStore & { readonly keyRecords: KeyRecordStore }> {
   const logger = createLogger('warn');
   const { store, metadata } = await openStores({
     ...{ ...machine, config: serverConfig({ data }), logger, fs },
@@ -85,7 +88,7 @@ export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceS
   });
   assert(store instanceof LocalStore, 'a data directory has a local store');
   return {
-    ...{ store, kv: metadata.kv, notes: store.notes },
+    ...{ store, kv: metadata.kv, keyRecords: store.keyRecords },
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),
     async compact() {
       // Each time gives back the space of one file.
@@ -100,5 +103,5 @@ export async function openStopped(data: string, fs?: FileSystem): Promise<PlaceS
 export async function trustMetadata(data: string, kv: KvStore): Promise<void> {
   const id = await ensureClusterId(kv, systemRandom);
   await forgetReachedRevision(data);
-  await new MetadataWitness({ kv, id, place: knownMetadataFile(data) }).trust();
+  await new MetadataRollbackGuard({ kv, id, place: knownMetadataFile(data) }).trust();
 }

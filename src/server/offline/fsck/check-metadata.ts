@@ -18,7 +18,7 @@ import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { decodeUploadRow, uploadKeys } from '../../../names/file/upload-rows.js';
 import { PassedMarks } from '../../../store/gc/marks.js';
-import { NeededBlobs } from '../../../store/gc/reachability.js';
+import { Reachability } from '../../../store/gc/reachability.js';
 import { dataKinds } from '../../data-kinds.js';
 import { knownMetadataFile } from '../../open/known-metadata-file.js';
 import { readReachedRevision } from '../../open/metadata-progress.js';
@@ -76,7 +76,11 @@ export async function findNeeds(
     const isFine = hashesEqual(hash, emptyDigest.hash) || isWhole(hash);
     if (!isFine && !found.has(hashKey(hash))) wrong.set(hashKey(hash), hash);
   });
-  for await (const root of new NeededBlobs({ kv, clock: systemClock, kinds: dataKinds.roots({ store, kv }) }).roots()) {
+  for await (const root of new Reachability({
+    kv,
+    clock: systemClock,
+    kinds: dataKinds.roots({ store, kv }),
+  }).roots()) {
     wrong.clear();
     const isWhole = await root.mark(marks);
     // Finding the path of a blob walks a whole tree. A hash that no entry has yields the description without a path.

@@ -249,7 +249,7 @@ async function checkNeeds(deps: CheckDeps, blobs: CheckedBlobs, names: readonly 
   const needs = await checkGroupOrLocal(deps, blobs, names);
   const about = ({ neededBy }: Pick<NeedyBlob, 'neededBy'>) => `needed by ${neededBy}`;
   const byNotes = new Map<string, NeedyBlob>();
-  for await (const note of blobs.damaged.size > 0 ? blobs.notes() : []) {
+  for await (const note of blobs.damaged.size > 0 ? blobs.keyRecords() : []) {
     const hash = dataKinds.referenceIn(note);
     if (hash && blobs.damaged.has(hashKey(hash)))
       byNotes.set(hashKey(hash), { hash, neededBy: 'a key of a build tool' });

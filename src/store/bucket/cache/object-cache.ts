@@ -75,8 +75,10 @@ export class ObjectCache {
       const page = Math.floor(at / pageBytes);
       const pages = this.#slots.countInRow(name, page, Math.ceil(end / pageBytes));
       const to = Math.min(end, (page + Math.max(pages, 1)) * pageBytes);
-      const part = target.subarray(at - position, to - position);
-      reads.push(pages > 1 ? this.#readRow(name, bytes, part, at) : this.#readPage(name, bytes, part, at));
+      const collectable = target.subarray(at - position, to - position);
+      reads.push(
+        pages > 1 ? this.#readRow(name, bytes, collectable, at) : this.#readPage(name, bytes, collectable, at),
+      );
       at = to;
     }
     // Nobody may write to the target after this call.

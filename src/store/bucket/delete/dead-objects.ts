@@ -6,7 +6,7 @@ import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
-import { beatPrefix, decodeNumber, nameBehind, replacedPrefix } from '../format/commit-log-rows.js';
+import { beatPrefix, decodeNumber, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
 import type { SharedOrder } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
@@ -58,7 +58,7 @@ export class Garbage {
     const { kv, objects, order, fence } = this.#deps;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
     const replaced = page.items.filter(
-      ({ key }) => ofAll || order.looksAfter(sessionOf(nameBehind(replacedPrefix, key))),
+      ({ key }) => ofAll || order.looksAfter(sessionOf(nameAfter(replacedPrefix, key))),
     );
     if (replaced.length + this.#discarded.length === 0) return;
     const { items } = await kv.range(prefixRange(textKey(beatPrefix)));

@@ -28,7 +28,7 @@ export interface DeletionsDeps {
 }
 
 /** Blobs that count as missing for whoever would rely on them; see `SharedBlobs` in `retain/`. */
-export interface CondemnedBlobs {
+export interface PreparedDelete {
   readonly blobs: BlobHash[];
   end(unneeded: readonly BlobHash[]): Promise<{ readonly deleted: BlobHash[]; readonly spared: BlobHash[] }>;
 }
@@ -71,7 +71,7 @@ export class Deletions {
   #take(): Deletion[] {
     const [first, ...others] = this.#waiting as [Deletion, ...Deletion[]];
     const isAlike = ({ options }: Deletion) =>
-      options.isHeld === undefined && options.partsOnly === first.options.partsOnly;
+      options.isHeld === undefined && options.collectableOnly === first.options.collectableOnly;
     const batch = [first, ...(isAlike(first) ? others.filter(isAlike) : [])];
     this.#waiting = this.#waiting.filter((deletion) => !batch.includes(deletion));
     return batch;
@@ -80,15 +80,15 @@ export class Deletions {
   /** Returns what was there, by `hashKey`. */
   async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
     const { order, removals } = this.#deps;
-    const { partsOnly = false, isHeld } = batch[0]!.options;
+    const { collectableOnly = false, isHeld } = batch[0]!.options;
     await order.catchUp();
     const wanted = new Map(batch.flatMap(({ hashes }) => hashes.map((hash) => [hashKey(hash), hash])));
-    const present = [...wanted.values()].filter((hash) => this.#isThere(hash, partsOnly));
+    const present = [...wanted.values()].filter((hash) => this.#isThere(hash, collectableOnly));
     const deleted = new Set<string>();
-    for (let at = 0; at < present.length; at += limits.bucketDeletedAtOnceCountMax) {
-      const step = present.slice(at, at + limits.bucketDeletedAtOnceCountMax);
-      const removal = await removals.begin({ kind: partsOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
-      const going = step.filter((hash) => removal.has(hash) && this.#isThere(hash, partsOnly) && !isHeld?.(hash));
+    for (let at = 0; at < present.length; at += limits.bucketDeleteBatchCountMax) {
+      const step = present.slice(at, at + limits.bucketDeleteBatchCountMax);
+      const removal = await removals.begin({ kind: collectableOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
+      const going = step.filter((hash) => removal.has(hash) && this.#isThere(hash, collectableOnly) && !isHeld?.(hash));
       for (const hash of await this.#end(removal, going)) deleted.add(hashKey(hash));
     }
     return deleted;
@@ -109,20 +109,20 @@ export class Deletions {
     return deleted;
   }
 
-  #isThere(hash: BlobHash, partsOnly: boolean): boolean {
+  #isThere(hash: BlobHash, collectableOnly: boolean): boolean {
     const row = unlessNote(this.#deps.rows.catalog.find(hash));
-    return row !== undefined && (!partsOnly || row.part === true);
+    return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
   /** Has blobs count as missing for everybody who would rely on them, on all nodes, until `end`. Leaves out what the cause is not about. */
-  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<CondemnedBlobs> {
+  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
     const { order, rows } = this.#deps;
     await order.catchUp();
     const isOrdered = cause === 'ordered';
     const mayGo = (hash: BlobHash) => {
       const row = unlessNote(rows.catalog.find(hash));
       // Parts go because nothing needs them, and others because nobody uses them.
-      return row !== undefined && (isOrdered || (row.part === true) === (cause === 'unneeded'));
+      return row !== undefined && (isOrdered || (row.collectable === true) === (cause === 'unneeded'));
     };
     const present = blobs.filter(mayGo);
     if (present.length === 0) return { blobs: [], end: async () => ({ deleted: [], spared: [] }) };

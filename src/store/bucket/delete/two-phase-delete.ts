@@ -85,7 +85,7 @@ export class Removals {
       if (removal.terms.kind !== 'all') await this.#takeOut(removal, hashes);
     }
     const isReleased = () => order.leaving.holding(hashes, from).length === 0;
-    await order.until(isReleased, limits.bucketLeavingPatienceMilliseconds);
+    await order.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
   async #takeOut(removal: Removal, hashes: readonly BlobHash[]): Promise<void> {
@@ -134,7 +134,7 @@ export class Removals {
     const value = encodeRemoval(own.terms, [...own.blobs.values()]);
     await changes.make({ success: [{ kind: 'put', key: removalKey(id), value }] });
     const isAgreed = () => order.leaving.get(id)?.awaited.size === 0;
-    await order.until(isAgreed, limits.bucketLeavingPatienceMilliseconds);
+    await order.until(isAgreed, limits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
   /** Lets go of the blobs, on all nodes. What this session has tried before has happened by then, or never will. Never rejects. */

@@ -54,13 +54,13 @@ export type OrderKey =
 const decoder = new TextDecoder();
 
 /** What follows the prefix in a key. */
-export function nameBehind(prefix: string, key: Uint8Array): string {
+export function nameAfter(prefix: string, key: Uint8Array): string {
   return decoder.decode(key).slice(prefix.length);
 }
 
 /** Undefined for a key that this version does not know. */
 export function parseOrderKey(key: Uint8Array): OrderKey | undefined {
-  const name = nameBehind(orderPrefix, key);
+  const name = nameAfter(orderPrefix, key);
   const [kind, ...rest] = name.split('/') as [string, ...string[]];
   if (kind === 'log') return { kind: 'object', name };
   if (kind === 'session') return { kind, session: rest[0]! };

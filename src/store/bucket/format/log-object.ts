@@ -23,7 +23,7 @@ export type Entry =
       readonly kind: 'packed' | 'own' | 'note';
       readonly hash: BlobHash;
       readonly size: number;
-      readonly part: true | undefined;
+      readonly collectable: true | undefined;
       /** Where the record begins. */
       readonly offset: number;
     }
@@ -39,7 +39,7 @@ export type Entry =
   | {
       readonly kind: 'elsewhere';
       readonly hash: BlobHash;
-      readonly part: true | undefined;
+      readonly collectable: true | undefined;
       readonly damaged: true | undefined;
     };
 
@@ -114,7 +114,8 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
     payload.set(entry.hash, at);
     payload[at + 38] = kinds.indexOf(entry.kind);
     payload[at + 39] =
-      ('part' in entry && entry.part ? partFlag : 0) | (entry.kind === 'elsewhere' && entry.damaged ? damagedFlag : 0);
+      ('collectable' in entry && entry.collectable ? partFlag : 0) |
+      (entry.kind === 'elsewhere' && entry.damaged ? damagedFlag : 0);
     const number = entry.kind === 'deleted' ? entry.knowing : 'size' in entry ? entry.size : undefined;
     payload.writeUIntLE(number ?? 0, at + 32, 6);
     payload.writeUInt32LE(entry.kind === 'damaged' ? entry.offset : offsets[i]!, at + 40);
@@ -197,19 +198,19 @@ export class Contents implements ObjectHead {
     // Copied, so that a row does not hold all of them.
     const hash = toHash(new Uint8Array(bytes.subarray(at, at + hashLength)));
     const kind = kinds[bytes[at + 38]!];
-    const part = (bytes[at + 39]! & partFlag) !== 0 || undefined;
+    const collectable = (bytes[at + 39]! & partFlag) !== 0 || undefined;
     const offset = bytes.readUInt32LE(at + 40);
     switch (kind) {
       case 'packed':
       case 'own':
       case 'note':
-        return { kind, hash, size: bytes.readUIntLE(at + 32, 6), part, offset };
+        return { kind, hash, size: bytes.readUIntLE(at + 32, 6), collectable, offset };
       case 'deleted':
         return { kind, hash, knowing: bytes.readUIntLE(at + 32, 6) || undefined };
       case 'damaged':
         return { kind, hash, object: this.#names[bytes.readUInt32LE(at + 44)] ?? '', offset };
       case 'elsewhere':
-        return { kind, hash, part, damaged: (bytes[at + 39]! & damagedFlag) !== 0 || undefined };
+        return { kind, hash, collectable, damaged: (bytes[at + 39]! & damagedFlag) !== 0 || undefined };
       default:
         throw new CairnError('failed_precondition', 'an object of the log says what only a newer Cairn understands');
     }

@@ -234,7 +234,7 @@ export class SharedOrder {
   }
 
   /** Waits until it is true, which may change with every revision or removal. Fails with `unavailable` when that takes too long. */
-  async until(isTrue: () => boolean, milliseconds: number = limits.bucketPatienceMilliseconds): Promise<void> {
+  async until(isTrue: () => boolean, milliseconds: number = limits.bucketTimeoutMilliseconds): Promise<void> {
     const isOver = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
     const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#deps.clock, milliseconds);

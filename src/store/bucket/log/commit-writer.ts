@@ -74,7 +74,7 @@ export class CommitWriter {
    * object store is used as it can be, and one that takes long does not get more requests than are worth their price.
    */
   #plan(): void {
-    if (this.#isPlanned || this.#queue.length === 0 || this.#underWay >= limits.bucketCommitsAtOnceCountMax) return;
+    if (this.#isPlanned || this.#queue.length === 0 || this.#underWay >= limits.bucketCommitsConcurrencyMax) return;
     const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.#deps.clock.monotonic();
     if (this.#isFull || this.#underWay === 0 || wait <= 0) {
       this.#isPlanned = true;

@@ -166,7 +166,7 @@ export class GenerationFence {
   /** Resolves when the session is current. Fails with `unavailable` if it is superseded, or stays unverified for too long. */
   async untilCurrent(): Promise<void> {
     const { clock, signal } = this.#deps;
-    const end = clock.monotonic() + limits.bucketLeavingPatienceMilliseconds;
+    const end = clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds;
     while (!this.isCurrent) {
       this.refuseSuperseded();
       if (signal.aborted || clock.monotonic() >= end) {

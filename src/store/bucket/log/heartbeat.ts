@@ -15,7 +15,7 @@ import {
   encodeNumber,
   headKey,
   lastChangeKey,
-  nameBehind,
+  nameAfter,
   removalsPrefix,
   sessionKey,
   timedOutKey,
@@ -180,7 +180,7 @@ export class Heartbeat {
     const now = clock.monotonic();
     const alive = new Set<string>();
     for (const { key, revision } of items) {
-      const session = nameBehind(beatPrefix, key);
+      const session = nameAfter(beatPrefix, key);
       alive.add(session);
       const heard = this.#heard.get(session);
       if (heard?.revision !== revision) {

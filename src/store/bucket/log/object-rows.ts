@@ -85,12 +85,12 @@ export class ObjectRows {
     switch (entry.kind) {
       case 'packed':
       case 'own': {
-        const isKept = row !== undefined && !row.damaged && !row.part;
-        const isThere = isKept || (row !== undefined && !row.damaged && entry.part === true);
+        const isKept = row !== undefined && !row.damaged && !row.collectable;
+        const isThere = isKept || (row !== undefined && !row.damaged && entry.collectable === true);
         // Another node may have stored it for its own sake just before. It stays that.
-        const part = isKept ? undefined : entry.part;
-        catalog.place(hash, rowOf(number, entry, part));
-        if (!part) this.#onStored(toDigest(hash, entry.size));
+        const collectable = isKept ? undefined : entry.collectable;
+        catalog.place(hash, rowOf(number, entry, collectable));
+        if (!collectable) this.#onStored(toDigest(hash, entry.size));
         return isThere;
       }
       case 'note':
@@ -125,8 +125,8 @@ export class ObjectRows {
     const replaced = new Set(contents.replaces.map((name) => this.#byName.get(name)?.number));
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
-      const { segment, part } = this.catalog.find(entry.hash) ?? {};
-      if (replaced.has(segment)) this.catalog.place(entry.hash, rowOf(number, entry, part));
+      const { segment, collectable } = this.catalog.find(entry.hash) ?? {};
+      if (replaced.has(segment)) this.catalog.place(entry.hash, rowOf(number, entry, collectable));
     }
   }
 
@@ -150,10 +150,11 @@ export class ObjectRows {
       if (entry.kind === 'note') {
         this.#note(number, entry);
       } else if (isPlaced(entry)) {
-        this.catalog.place(entry.hash, rowOf(number, entry, entry.part));
+        this.catalog.place(entry.hash, rowOf(number, entry, entry.collectable));
       } else if (entry.kind === 'elsewhere') {
         const found = this.#find(entry.hash);
-        if (found !== undefined) this.catalog.place(entry.hash, { ...found, part: entry.part, damaged: entry.damaged });
+        if (found !== undefined)
+          this.catalog.place(entry.hash, { ...found, collectable: entry.collectable, damaged: entry.damaged });
       } else {
         this.#follow(number, entry);
       }
@@ -164,9 +165,9 @@ export class ObjectRows {
   #moveTo(number: number, contents: Contents): void {
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
-      const { segment = 0, part } = this.catalog.find(entry.hash) ?? {};
+      const { segment = 0, collectable } = this.catalog.find(entry.hash) ?? {};
       if (this.#gone.has(segment) || this.#oldPacks.has(segment)) {
-        this.catalog.place(entry.hash, rowOf(number, entry, part));
+        this.catalog.place(entry.hash, rowOf(number, entry, collectable));
       }
     }
     this.#oldPacks.add(number);
@@ -208,7 +209,7 @@ export class ObjectRows {
    */
   staysPart(hash: BlobHash): true | undefined {
     const row = this.catalog.find(hash);
-    return row?.damaged !== true || row.part === true || undefined;
+    return row?.damaged !== true || row.collectable === true || undefined;
   }
 
   /** Whether the blob's row is this one still. */
@@ -218,6 +219,6 @@ export class ObjectRows {
   }
 }
 
-function rowOf(number: number, { size, offset, kind }: PlacedEntry, part: true | undefined): BlobRow {
-  return { size, segment: number, offset, large: kind === 'own', part, note: kind === 'note' || undefined };
+function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable: true | undefined): BlobRow {
+  return { size, segment: number, offset, large: kind === 'own', collectable, note: kind === 'note' || undefined };
 }

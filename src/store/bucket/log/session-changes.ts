@@ -54,7 +54,7 @@ export class OwnChanges {
    * in time; then nobody knows.
    */
   make(change: Change): Promise<boolean> {
-    const end = this.#deps.clock.monotonic() + limits.bucketPatienceMilliseconds;
+    const end = this.#deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
     const made = this.#before.then(() => this.#make(change, end));
     this.#before = made.catch(() => {});
     return made;

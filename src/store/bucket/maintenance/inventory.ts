@@ -10,7 +10,7 @@ import {
   decodeNumber,
   lastChangeKey,
   lastChangePrefix,
-  nameBehind,
+  nameAfter,
   objectKey,
   replacedPrefix,
   sessionKey,
@@ -44,11 +44,11 @@ export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
   const { kv, objects, order, rows } = deps;
   const lastChanges = new Map<string, number>();
   for await (const { key, value } of itemsBelow(kv, lastChangePrefix)) {
-    lastChanges.set(nameBehind(lastChangePrefix, key), decodeNumber(value));
+    lastChanges.set(nameAfter(lastChangePrefix, key), decodeNumber(value));
   }
   // Read after those, so that what is not live now is over.
   const live = new Set<string>();
-  for await (const { key } of itemsBelow(kv, sessionsPrefix)) live.add(nameBehind(sessionsPrefix, key));
+  for await (const { key } of itemsBelow(kv, sessionsPrefix)) live.add(nameAfter(sessionsPrefix, key));
   // From now on this node knows all that the others have done.
   await order.catchUp();
   const seen = new Set<string>();

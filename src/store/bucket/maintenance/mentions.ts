@@ -53,9 +53,9 @@ export class Mentions {
     { objects, order }: MentionsDeps,
     all: readonly (Pick<LogObject, 'name'> & Partial<Pick<LogObject, 'number'>>)[],
   ): Promise<void> {
-    for (let at = 0; at < all.length; at += limits.bucketMentionsReadAtOnceCountMax) {
+    for (let at = 0; at < all.length; at += limits.bucketMentionsReadConcurrencyMax) {
       if (order.isOver) throw new CairnError('unavailable', 'this node is joining the others anew');
-      const step = all.slice(at, at + limits.bucketMentionsReadAtOnceCountMax);
+      const step = all.slice(at, at + limits.bucketMentionsReadConcurrencyMax);
       await Promise.all(
         step.map(async ({ name, number }) => {
           const contents = await readContents(objects, name).catch((error: unknown) => {
@@ -73,7 +73,7 @@ export class Mentions {
   async #add(contents: Contents): Promise<void> {
     let count = 0;
     for (const entry of contents.entries()) {
-      if ('part' in entry) (entry.part ? this.#parts : this.#kept).add(entry.hash);
+      if ('collectable' in entry) (entry.collectable ? this.#parts : this.#kept).add(entry.hash);
       if (++count % limits.compactionStepRecordsMax === 0) await new Promise<void>(nextTurn);
     }
   }
@@ -87,6 +87,6 @@ export class Mentions {
   contradict(hash: BlobHash, row: BlobRow | undefined): boolean {
     const [isKept, isPart] = [this.#kept.mayHold(hash), this.#parts.mayHold(hash)];
     if (row === undefined) return isKept || isPart;
-    return row.damaged === true || (row.part ? isKept : isPart);
+    return row.damaged === true || (row.collectable ? isKept : isPart);
   }
 }

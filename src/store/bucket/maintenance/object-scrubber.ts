@@ -90,7 +90,7 @@ export class ObjectScrubber {
       if (!rows.isAt(hash, row)) throw new CairnError('conflict', 'the blob was deleted or stored again meanwhile');
     }
     try {
-      await storeAgain(source(), { expect: toDigest(hash, row.size), part: row.part });
+      await storeAgain(source(), { expect: toDigest(hash, row.size), collectable: row.collectable });
       return true;
     } catch (error) {
       if (['conflict', 'digest_mismatch'].includes(errorCode(error))) return false;
@@ -123,8 +123,8 @@ export class ObjectScrubber {
 
   /** Ends early if the object is shorter than the blob, or gone. */
   async *#readOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): AsyncGenerator<Uint8Array> {
-    for (let start = 0; start < size; start += limits.bucketScrubBytesAtOnce) {
-      const end = Math.min(size, start + limits.bucketScrubBytesAtOnce);
+    for (let start = 0; start < size; start += limits.bucketScrubReadBytes) {
+      const end = Math.min(size, start + limits.bucketScrubReadBytes);
       const bytes = await this.#deps.objects.get(object, { start, end });
       if (bytes?.length !== end - start) return;
       yield bytes;

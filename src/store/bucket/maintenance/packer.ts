@@ -217,10 +217,10 @@ export class Packer {
             this.#spared.add(object.name);
             return undefined;
           }
-          const { part, size } = row;
+          const { collectable, size } = row;
           items.push({
-            entry: { kind: entry.kind, hash, size, part },
-            record: kind === 'packed' ? packedBlobRecord(hash, record.payload, part) : record,
+            entry: { kind: entry.kind, hash, size, collectable },
+            record: kind === 'packed' ? packedBlobRecord(hash, record.payload, collectable) : record,
           });
           continue;
         }
@@ -232,7 +232,7 @@ export class Packer {
         if (!isNeeded) continue;
         said.add(key);
         if (row !== undefined) {
-          items.push({ entry: { kind: 'elsewhere', hash, part: row.part, damaged: row.damaged } });
+          items.push({ entry: { kind: 'elsewhere', hash, collectable: row.collectable, damaged: row.damaged } });
         } else if (kind === 'deleted') {
           items.push({ entry: { kind, hash, knowing: entry.knowing ?? contents.revision } });
         }

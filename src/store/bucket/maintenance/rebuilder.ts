@@ -230,24 +230,24 @@ export class Rebuilder {
     return (rows.object(row.segment)?.position ?? 0) > revision;
   }
 
-  async #isStored({ hash, part }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isPartOnly = this.#deps.rows.catalog.find(hash)?.part === true;
-    return (part === true || !isPartOnly) && (await hasCopy(this.#deps, hash, isMissing));
+  async #isStored({ hash, collectable }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
+    const isPartOnly = this.#deps.rows.catalog.find(hash)?.collectable === true;
+    return (collectable === true || !isPartOnly) && (await hasCopy(this.#deps, hash, isMissing));
   }
 
   /** Undefined if its bytes are damaged, or gone. */
   async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
     const { hash, size, kind } = entry;
-    const part = entry.part && this.#deps.rows.staysPart(hash);
+    const collectable = entry.collectable && this.#deps.rows.staysPart(hash);
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
     if (kind === 'packed') {
-      return { entry: { kind, hash, size, part }, record: packedBlobRecord(hash, record.payload, part) };
+      return { entry: { kind, hash, size, collectable }, record: packedBlobRecord(hash, record.payload, collectable) };
     }
-    if (kind === 'note') return { entry: { kind, hash, size, part }, record };
+    if (kind === 'note') return { entry: { kind, hash, size, collectable }, record };
     const own = decodeOwnObject(record);
     const isThere = hashesEqual(own.digest.hash, hash) && (await hasObject(this.#deps.objects, own.object, size));
-    return isThere ? { entry: { kind, hash, size, part }, record } : undefined;
+    return isThere ? { entry: { kind, hash, size, collectable }, record } : undefined;
   }
 
   /** The metadata names these objects no more. */

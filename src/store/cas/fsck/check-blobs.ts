@@ -42,7 +42,7 @@ export interface CheckedBlobs {
   /** Opens blobs where the log says that they are. */
   readonly store: Pick<BlobStore, 'open'>;
   /** Those that are whole, in no order. */
-  notes(): AsyncIterable<Uint8Array>;
+  keyRecords(): AsyncIterable<Uint8Array>;
   close(): void;
 }
 
@@ -98,7 +98,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     damaged,
     late,
     store: { open: (hash) => openBlob(places, hash) },
-    async *notes() {
+    async *keyRecords() {
       const keys: BlobHash[] = [];
       table.forEach((key, { note }) => {
         if (note) keys.push(key);
@@ -172,7 +172,7 @@ export function compareRow(
   if (late.has(hashKey(hash))) return 'late';
   const known = table.get(hash);
   if (known === undefined || !isSameRow(known, row)) return 'other';
-  const flags = ({ size, large, damaged, part, note }: BlobRow) =>
-    [size, large, damaged === true, part === true, note === true].join();
+  const flags = ({ size, large, damaged, collectable, note }: BlobRow) =>
+    [size, large, damaged === true, collectable === true, note === true].join();
   return flags(known) === flags(row) ? 'same' : 'other';
 }

@@ -39,8 +39,8 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
         if (row === undefined) return isEmptyBlob(hash) ? { size: 0 } : undefined;
         return isHidden(row, options) ? undefined : { size: row.size };
       }),
-    async list({ after, limit, partsOnly }) {
-      const blobs = partsOnly ? all().filter(({ hash }) => table.get(hash)?.part) : all();
+    async list({ after, limit, collectableOnly }) {
+      const blobs = collectableOnly ? all().filter(({ hash }) => table.get(hash)?.collectable) : all();
       const start = after === undefined ? 0 : indexBehind(blobs, after);
       return blobs.slice(start, start + limit);
     },

@@ -15,17 +15,17 @@ export class NoteReader {
     private readonly recent?: RecentNotes,
   ) {}
 
-  /** As `NoteStore.read`. */
+  /** As `KeyRecordStore.read`. */
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const notes: (Uint8Array | undefined)[] = [];
+    const keyRecords: (Uint8Array | undefined)[] = [];
     for (const [index, key] of keys.entries()) {
       // What the system has in its memory is read without a turn of the event loop.
-      if (index > 0 && index % limits.notesPerTurnCountMax === 0) await nextTurn();
+      if (index > 0 && index % limits.keyRecordsPerTurnCountMax === 0) await nextTurn();
       // Most need no promise, which would cost more than they do.
       const note = this.#readOne(key);
-      notes.push(note instanceof Promise ? await note : note);
+      keyRecords.push(note instanceof Promise ? await note : note);
     }
-    return notes;
+    return keyRecords;
   }
 
   #readOne(key: BlobHash): Uint8Array | undefined | Promise<Uint8Array | undefined> {

@@ -5,7 +5,12 @@
 import { allDone } from '../../../base/async/all-done.js';
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
-import { type FoundNote, type Note, type OwnNotes, writeMissing } from '../../../base/key-record-store.js';
+import {
+  type FoundKeyRecord,
+  type KeyRecord,
+  type LocalKeyRecordStore,
+  writeMissing,
+} from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
 import type { Log } from '../../../lib/log/log.js';
@@ -20,14 +25,14 @@ import { CommitQueue } from '../writes/commit-queue.js';
 import { NoteReader } from './key-record-reader.js';
 import { RecentNotes } from './recent-key-records.js';
 
-export interface LocalNotesDeps {
+export interface LocalKeyRecordsDeps {
   readonly log: Log;
   readonly catalog: Catalog;
   readonly commits: CommitQueue;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   /** Resolves when older versions refuse to open the directory, since they would lose notes. */
-  readonly allow: (records: 'notes') => Promise<void>;
+  readonly allow: (records: 'keyRecords') => Promise<void>;
   /** Finds the rows of notes, too. */
   readonly places: BlobPlaces;
   /** Refuses when the store is closed; otherwise closing waits for the end of what it runs. */
@@ -36,18 +41,18 @@ export interface LocalNotesDeps {
   deleteRows(keys: readonly BlobHash[], spared: Spared): Promise<boolean[]>;
 }
 
-type Replaces = Parameters<OwnNotes['write']>[1];
+type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
 
-export class LocalNotes implements OwnNotes {
+export class LocalKeyRecords implements LocalKeyRecordStore {
   onWritten: (note: Digest) => void = () => {};
-  readonly #deps: LocalNotesDeps;
+  readonly #deps: LocalKeyRecordsDeps;
   /** Who waits for a note. They are kept apart from those who wait for a blob of the same name, which there never is. */
   readonly #waiting = new CommitQueue();
   readonly #reader: NoteReader;
   /** For looks at all notes, which are to see the disk. */
   readonly #forgetful: NoteReader;
 
-  constructor(deps: LocalNotesDeps) {
+  constructor(deps: LocalKeyRecordsDeps) {
     this.#deps = deps;
     this.#reader = new NoteReader(deps.places, new RecentNotes());
     this.#forgetful = new NoteReader(deps.places);
@@ -57,23 +62,23 @@ export class LocalNotes implements OwnNotes {
     return this.#reader.read(keys);
   }
 
-  async write(notes: readonly Note[], replaces?: Replaces): Promise<void> {
+  async write(keyRecords: readonly KeyRecord[], replaces?: Replaces): Promise<void> {
     await this.#deps.run(async () => {
       const { reserve, allow, log } = this.#deps;
       if (reserve.isFull) await reserve.refill();
-      await allow('notes');
+      await allow('keyRecords');
       await log.waitForRoom();
-      await allDone(notes.map((note) => this.#write(note, replaces)));
+      await allDone(keyRecords.map((note) => this.#write(note, replaces)));
     });
   }
 
-  keep(notes: readonly Note[]): Promise<void> {
-    return writeMissing(this, notes);
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return writeMissing(this, keyRecords);
   }
 
-  #write(note: Note, replaces: Replaces): Promise<boolean> {
+  #write(note: KeyRecord, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = note;
-    assert(bytes.length <= limits.noteBytesMax, 'a note is short');
+    assert(bytes.length <= limits.keyRecordBytesMax, 'a note is short');
     const { log, catalog, commits, syncFailure, reserve } = this.#deps;
     const append = async () => {
       syncFailure.refuseWrites();
@@ -97,10 +102,10 @@ export class LocalNotes implements OwnNotes {
   }
 
   get count(): number {
-    return this.#deps.catalog.usage.notes;
+    return this.#deps.catalog.usage.keyRecords;
   }
 
-  async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundNote[]> {
+  async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {
     const { catalog } = this.#deps;
     const keys = (await catalog.list({ after, limit, end, notesOnly: true })).map(({ hash }) => hash);
     // Looked up first: what is written while the notes are read must not pass for the version that was read.
@@ -113,9 +118,9 @@ export class LocalNotes implements OwnNotes {
     return this.#deps.deleteRows(keys, { spares: (row) => !row.note });
   }
 
-  async drop(notes: readonly FoundNote[], isHeld: (key: BlobHash) => boolean): Promise<number> {
-    const versions = new Set(notes.map(({ version }) => version));
-    const keys = notes.map(({ key }) => key);
+  async drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number> {
+    const versions = new Set(keyRecords.map(({ version }) => version));
+    const keys = keyRecords.map(({ key }) => key);
     const spares = (row: BlobRow) => !row.note || !versions.has(versionOf(row));
     return (await this.#deps.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
   }
@@ -124,9 +129,10 @@ export class LocalNotes implements OwnNotes {
   async check(firstByte: number): Promise<void> {
     const end = beforePart(firstByte + 1);
     for (let after = beforePart(firstByte); ; ) {
-      const notes = await this.list(after, limits.notesListedCountMax, end);
-      const last = notes.at(-1);
-      if (last === undefined || last.key[0] !== firstByte || notes.length < limits.notesListedCountMax) return;
+      const keyRecords = await this.list(after, limits.keyRecordsListedCountMax, end);
+      const last = keyRecords.at(-1);
+      if (last === undefined || last.key[0] !== firstByte || keyRecords.length < limits.keyRecordsListedCountMax)
+        return;
       after = last.key;
     }
   }

@@ -6,8 +6,8 @@ import { limits } from '../../../base/limits.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 
 /** Of a second name: the hash and the size of a blob. */
-const noteBytes = hashLength + 8;
-const cellBytes = hashLength + noteBytes;
+const keyRecordBytes = hashLength + 8;
+const cellBytes = hashLength + keyRecordBytes;
 
 export class RecentNotes {
   /** Keys and notes, and the segment and the offset of each. Pages that nothing was written to take no memory. */
@@ -27,10 +27,10 @@ export class RecentNotes {
   }
 
   set(key: BlobHash, { segment, offset }: LogPosition, bytes: Uint8Array): void {
-    if (bytes.length !== noteBytes) return;
+    if (bytes.length !== keyRecordBytes) return;
     if (this.#cells === undefined) {
-      this.#cells = new Uint8Array(limits.recentNotesCountMax * cellBytes);
-      this.#places = new Uint32Array(2 * limits.recentNotesCountMax);
+      this.#cells = new Uint8Array(limits.recentKeyRecordsCountMax * cellBytes);
+      this.#places = new Uint32Array(2 * limits.recentKeyRecordsCountMax);
     }
     const cell = cellOf(key);
     this.#places[2 * cell] = segment;
@@ -41,5 +41,5 @@ export class RecentNotes {
 }
 
 function cellOf(key: BlobHash): number {
-  return (key[0]! | (key[1]! << 8) | (key[2]! << 16)) % limits.recentNotesCountMax;
+  return (key[0]! | (key[1]! << 8) | (key[2]! << 16)) % limits.recentKeyRecordsCountMax;
 }

@@ -2,25 +2,25 @@
 
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { type Note, type NoteStore, writeMissing } from '../../../base/key-record-store.js';
+import { type KeyRecord, type KeyRecordStore, writeMissing } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
 import type { BlobPlaces } from '../files/open-blob.js';
-import type { StoreOwner } from '../main-thread-store.js';
+import type { MainThreadStore } from '../main-thread-store.js';
 import { NoteReader } from './key-record-reader.js';
 import { RecentNotes } from './recent-key-records.js';
 
-export interface SharedNotesDeps {
+export interface SharedKeyRecordsDeps {
   /** Finds the rows of notes, too. */
   readonly places: BlobPlaces;
-  readonly owner: Pick<StoreOwner, 'writeNotes' | 'noteWritten'>;
+  readonly owner: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
-export class SharedNotes implements NoteStore {
-  readonly #deps: SharedNotesDeps;
+export class SharedKeyRecords implements KeyRecordStore {
+  readonly #deps: SharedKeyRecordsDeps;
   readonly #reader: NoteReader;
 
-  constructor(deps: SharedNotesDeps) {
+  constructor(deps: SharedKeyRecordsDeps) {
     this.#deps = deps;
     this.#reader = new NoteReader(deps.places, new RecentNotes());
   }
@@ -29,20 +29,20 @@ export class SharedNotes implements NoteStore {
     return this.#reader.read(keys);
   }
 
-  write(notes: readonly Note[]): Promise<void> {
-    return this.#deps.owner.writeNotes(notes);
+  write(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return this.#deps.owner.writeNotes(keyRecords);
   }
 
-  keep(notes: readonly Note[]): Promise<void> {
-    return writeMissing(this, notes);
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return writeMissing(this, keyRecords);
   }
 
   /** Most who wait have their answer before it is worth asking. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
     const { owner, clock } = this.#deps;
     return new Promise((resolve, reject) => {
-      const cancel = clock.after(limits.sharedStoredQuestionMilliseconds, () =>
-        owner.noteWritten(key, signal).then(resolve, reject),
+      const cancel = clock.after(limits.sharedStoredPollMilliseconds, () =>
+        owner.keyRecordWritten(key, signal).then(resolve, reject),
       );
       const end = () => {
         cancel();

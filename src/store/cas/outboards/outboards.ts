@@ -4,7 +4,7 @@
 
 import { join } from 'node:path';
 import { unlessCanceled } from '../../../base/async/interruptible.js';
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import {
   type BlobHash,
@@ -44,8 +44,8 @@ export class Outboards {
   readonly #home: OutboardsHome | undefined;
   /** Files being made, by blob, and those that wait for their turn. */
   readonly #making = new Map<string, Promise<void>>();
-  readonly #files = new Places(limits.outboardFilesUnderWayCountMax);
-  readonly #inMemory = new Places(limits.outboardsInMemoryUnderWayCountMax);
+  readonly #files = new Semaphore(limits.outboardFilesInFlightCountMax);
+  readonly #inMemory = new Semaphore(limits.outboardsInMemoryInFlightCountMax);
   /** Files that stay open for later slices, each used by nobody, the longest unused first. */
   readonly #idle: { readonly key: string; readonly parents: StoredParents }[] = [];
   #sweeping: Promise<void> = Promise.resolve();

@@ -25,13 +25,13 @@ export type BlobRecord =
       readonly kind: 'packed';
       /** Of a note: its key, and how long it is. */
       readonly digest: Digest;
-      readonly part: true | undefined;
+      readonly collectable: true | undefined;
       readonly note: true | undefined;
     }
   | {
       readonly kind: 'large';
       readonly digest: Digest;
-      readonly part: true | undefined;
+      readonly collectable: true | undefined;
       readonly note?: undefined;
       readonly file: number;
       readonly unsynced: boolean;
@@ -42,8 +42,13 @@ export type BlobRecord =
 /** A record that a row can point to. */
 export type PlacedBlob = Extract<BlobRecord, { readonly digest: Digest }>;
 
-export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, part?: true): NewRecord {
-  return { type: recordType.packedBlob, version: part ? partVersion : recordVersion, meta: hash, payload: bytes };
+export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, collectable?: true): NewRecord {
+  return {
+    type: recordType.packedBlob,
+    version: collectable ? partVersion : recordVersion,
+    meta: hash,
+    payload: bytes,
+  };
 }
 
 /**
@@ -52,7 +57,11 @@ export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, part?: true)
  */
 export function largeBlobRecord(
   digest: Digest,
-  { file, unsynced, part }: { readonly file: number; readonly unsynced: boolean; readonly part?: true | undefined },
+  {
+    file,
+    unsynced,
+    collectable,
+  }: { readonly file: number; readonly unsynced: boolean; readonly collectable?: true | undefined },
   checksums: Uint8Array,
 ): NewRecord {
   const meta = new Uint8Array(largeMetaBytes);
@@ -61,7 +70,7 @@ export function largeBlobRecord(
   view.setBigUint64(hashLength, BigInt(digest.size), true);
   view.setUint32(hashLength + 8, file, true);
   view.setUint32(hashLength + 12, unsynced ? unsyncedFlag : 0, true);
-  return { type: recordType.largeBlob, version: part ? partVersion : recordVersion, meta, payload: checksums };
+  return { type: recordType.largeBlob, version: collectable ? partVersion : recordVersion, meta, payload: checksums };
 }
 
 export function noteRecord(key: BlobHash, bytes: Uint8Array): NewRecord {
@@ -89,18 +98,18 @@ export function decodeBlobRecord(record: {
   readonly meta: Uint8Array;
   readonly payloadBytes: number;
 }): BlobRecord | undefined {
-  const part = record.version === partVersion || undefined;
+  const collectable = record.version === partVersion || undefined;
   const isBlob = record.type === recordType.packedBlob || record.type === recordType.largeBlob;
-  if (record.version !== recordVersion && !(part && isBlob)) return undefined;
+  if (record.version !== recordVersion && !(collectable && isBlob)) return undefined;
   switch (record.type) {
     case recordType.packedBlob:
     case recordType.note: {
       expectMeta(record.meta, hashLength);
       const note = record.type === recordType.note || undefined;
-      return { kind: 'packed', digest: toDigest(hashOf(record.meta), record.payloadBytes), part, note };
+      return { kind: 'packed', digest: toDigest(hashOf(record.meta), record.payloadBytes), collectable, note };
     }
     case recordType.largeBlob:
-      return decodeLarge(record.meta, part);
+      return decodeLarge(record.meta, collectable);
     case recordType.tombstone:
       expectMeta(record.meta, hashLength);
       return { kind: 'tombstone', hash: hashOf(record.meta) };
@@ -111,7 +120,7 @@ export function decodeBlobRecord(record: {
   }
 }
 
-function decodeLarge(meta: Uint8Array, part: true | undefined): BlobRecord {
+function decodeLarge(meta: Uint8Array, collectable: true | undefined): BlobRecord {
   expectMeta(meta, largeMetaBytes);
   const view = new DataView(meta.buffer, meta.byteOffset, meta.byteLength);
   const size = Number(view.getBigUint64(hashLength, true));
@@ -119,7 +128,7 @@ function decodeLarge(meta: Uint8Array, part: true | undefined): BlobRecord {
   return {
     kind: 'large',
     digest: toDigest(hashOf(meta), size),
-    part,
+    collectable,
     file: view.getUint32(hashLength + 8, true),
     unsynced: (view.getUint32(hashLength + 12, true) & unsyncedFlag) !== 0,
   };
@@ -140,8 +149,8 @@ function expectMeta(meta: Uint8Array, length: number): void {
 
 /** The row of a blob, or a note, whose record lies there. */
 export function rowOf(blob: PlacedBlob, { segment, offset }: LogPosition): BlobRow {
-  const { digest, kind, part, note } = blob;
-  return { size: digest.size, segment, offset, large: kind === 'large', part, note };
+  const { digest, kind, collectable, note } = blob;
+  return { size: digest.size, segment, offset, large: kind === 'large', collectable, note };
 }
 
 /** Copied, so that a row kept for long does not hold a read buffer. */

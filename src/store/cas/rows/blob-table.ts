@@ -104,7 +104,7 @@ export class BlobTable {
 
   constructor(secret: TableSecret) {
     assert(
-      secret.every((part) => part % 2 === 1 && part < uint32End),
+      secret.every((collectable) => collectable % 2 === 1 && collectable < uint32End),
       'a table secret is two odd 32-bit numbers',
     );
     this.secret = secret;
@@ -222,7 +222,7 @@ export class BlobTable {
       this.#bytes += row.size;
     }
     words[at + sizeWord] = row.size;
-    const kind = (row.large ? largeFlag : 0) | (row.part ? partFlag : 0) | (row.note ? noteFlag : 0);
+    const kind = (row.large ? largeFlag : 0) | (row.collectable ? partFlag : 0) | (row.note ? noteFlag : 0);
     words[at + flagsWord] = Math.floor(row.size / uint32End) | usedFlag | kind | (row.damaged ? damagedFlag : 0);
     words[at + segmentWord] = row.segment;
     words[at + offsetWord] = row.offset;

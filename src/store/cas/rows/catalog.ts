@@ -139,7 +139,7 @@ export class Catalog {
   /** Like `hasWhole`, but false if the blob is only a part. */
   hasKept(hash: BlobHash): boolean {
     const row = this.find(hash);
-    return row !== undefined && !row.damaged && !row.part;
+    return row !== undefined && !row.damaged && !row.collectable;
   }
 
   /**
@@ -448,12 +448,12 @@ export class Catalog {
   }
 
   async #listIndexed(options: CatalogListOptions): Promise<Digest[]> {
-    const { after, limit, end, partsOnly, damagedOnly, notesOnly } = options;
+    const { after, limit, end, collectableOnly, damagedOnly, notesOnly } = options;
     const found: Digest[] = [];
     let from = after;
     while (found.length < limit) {
       // There may be few of these among many blobs, so rows are read in large steps.
-      const wanted = partsOnly || damagedOnly || notesOnly ? limits.indexStepRowsMax : limit - found.length;
+      const wanted = collectableOnly || damagedOnly || notesOnly ? limits.indexStepRowsMax : limit - found.length;
       const entries = await this.#index.list(from, wanted);
       for (const { hash, row } of entries) {
         if (isListed(row, options) && this.#isStillThere(hash)) found.push(toDigest(hash, row.size));
@@ -470,9 +470,9 @@ export class Catalog {
   }
 }
 
-function isListed(row: BlobRow, { partsOnly, damagedOnly, notesOnly }: CatalogListOptions): boolean {
+function isListed(row: BlobRow, { collectableOnly, damagedOnly, notesOnly }: CatalogListOptions): boolean {
   if (row.note !== notesOnly) return false;
-  return damagedOnly ? row.damaged === true : !row.damaged && (!partsOnly || row.part === true);
+  return damagedOnly ? row.damaged === true : !row.damaged && (!collectableOnly || row.collectable === true);
 }
 
 function toEntry([key, row]: readonly [string, BlobRow]): IndexEntry {

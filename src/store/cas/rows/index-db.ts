@@ -45,9 +45,9 @@ export interface IndexDb {
 export interface IndexHome {
   /**
    * Creates the index if there is none. Throws `corrupt` if what is there cannot be
-   * used. `makeRoom` is called when the disk is full, and frees space if it can.
+   * used. `makeSpace` is called when the disk is full, and frees space if it can.
    */
-  open(makeRoom?: () => Promise<void>): Promise<IndexDb>;
+  open(makeSpace?: () => Promise<void>): Promise<IndexDb>;
   /** It must not be open. Absent is no error. */
   destroy(): Promise<void>;
 }

@@ -71,7 +71,7 @@ export function encodeRow(key: Uint8Array, row: BlobRow): Uint8Array {
   assert(Number.isSafeInteger(row.size) && row.size >= 0, `${row.size} is no size`);
   const value = Buffer.alloc(valueBytes);
   value[0] = version;
-  const kind = (row.large ? largeFlag : 0) | (row.part ? partFlag : 0) | (row.note ? noteFlag : 0);
+  const kind = (row.large ? largeFlag : 0) | (row.collectable ? partFlag : 0) | (row.note ? noteFlag : 0);
   value[1] = kind | (row.damaged ? damagedFlag : 0);
   value.writeUInt32LE(row.segment, 4);
   value.writeUInt32LE(row.offset, 8);
@@ -90,7 +90,7 @@ export function decodeRow(key: Uint8Array, value: Uint8Array): BlobRow {
     offset: bytes.readUInt32LE(8),
     large: (bytes[1]! & largeFlag) !== 0,
     damaged: (bytes[1]! & damagedFlag) !== 0 || undefined,
-    part: (bytes[1]! & partFlag) !== 0 || undefined,
+    collectable: (bytes[1]! & partFlag) !== 0 || undefined,
     note: (bytes[1]! & noteFlag) !== 0 || undefined,
   };
 }
@@ -127,16 +127,16 @@ export function decodeState(value: Uint8Array): IndexState {
 /** Tombstones are not counted. */
 export function encodeUsage(usage: SegmentUsage): Uint8Array {
   const segments = usage.segmentIds().filter((id) => usage.blobBytes(id) > 0);
-  const hasNotes = usage.notes > 0;
-  const headBytes = usageHeadBytes + (hasNotes ? noteSumBytes : 0);
+  const hasKeyRecords = usage.keyRecords > 0;
+  const headBytes = usageHeadBytes + (hasKeyRecords ? noteSumBytes : 0);
   const value = Buffer.alloc(headBytes + usageEntryBytes * segments.length + 4);
-  value[0] = hasNotes ? withNotesVersion : version;
+  value[0] = hasKeyRecords ? withNotesVersion : version;
   value.writeUInt32LE(usage.damaged, 4);
   writeUint64(value, 8, usage.blobs);
   writeUint64(value, 16, usage.bytes);
-  if (hasNotes) {
-    writeUint64(value, usageHeadBytes, usage.notes);
-    writeUint64(value, usageHeadBytes + 8, usage.noteBytes);
+  if (hasKeyRecords) {
+    writeUint64(value, usageHeadBytes, usage.keyRecords);
+    writeUint64(value, usageHeadBytes + 8, usage.keyRecordBytes);
   }
   for (const [index, id] of segments.entries()) {
     const at = headBytes + usageEntryBytes * index;
@@ -147,17 +147,17 @@ export function encodeUsage(usage: SegmentUsage): Uint8Array {
 }
 
 export function decodeUsage(value: Uint8Array): SegmentUsage {
-  const hasNotes = value[0] === withNotesVersion;
-  const headBytes = usageHeadBytes + (hasNotes ? noteSumBytes : 0);
+  const hasKeyRecords = value[0] === withNotesVersion;
+  const headBytes = usageHeadBytes + (hasKeyRecords ? noteSumBytes : 0);
   if (value.length < headBytes + 4 || (value.length - headBytes - 4) % usageEntryBytes !== 0) throw damaged('sum');
-  const bytes = unseal(usageKey, value, value.length, hasNotes ? withNotesVersion : version);
+  const bytes = unseal(usageKey, value, value.length, hasKeyRecords ? withNotesVersion : version);
   const usage = new SegmentUsage();
   usage.damaged = bytes.readUInt32LE(4);
   usage.blobs = readUint64(bytes, 8);
   usage.bytes = readUint64(bytes, 16);
-  if (hasNotes) {
-    usage.notes = readUint64(bytes, usageHeadBytes);
-    usage.noteBytes = readUint64(bytes, usageHeadBytes + 8);
+  if (hasKeyRecords) {
+    usage.keyRecords = readUint64(bytes, usageHeadBytes);
+    usage.keyRecordBytes = readUint64(bytes, usageHeadBytes + 8);
   }
   for (let at = headBytes; at + 4 < bytes.length; at += usageEntryBytes) {
     usage.addBlobBytes(bytes.readUInt32LE(at), readUint64(bytes, at + 4));

@@ -9,11 +9,11 @@ import { SegmentUsage } from './segment-usage.js';
 /** `mayOpen` tells whether the index may take up space again. */
 export function lateIndexHome(home: IndexHome, mayOpen: () => Promise<boolean>): IndexHome {
   return {
-    async open(makeRoom) {
+    async open(makeSpace) {
       await home.destroy();
       return lateIndex(async () => {
         if (!(await mayOpen())) throw new CairnError('no_space', 'the index waits for room');
-        return home.open(makeRoom);
+        return home.open(makeSpace);
       });
     },
     destroy: () => home.destroy(),

@@ -270,7 +270,7 @@ function modulo32(value: number): number {
 /** An index in LevelDB under this directory. */
 export function levelIndexHome(directory: string, options?: LevelDbOptions): IndexHome {
   return {
-    open: (makeRoom) => LevelIndex.open(directory, { ...options, makeRoom }),
+    open: (makeSpace) => LevelIndex.open(directory, { ...options, makeSpace }),
     destroy: () => LevelIndex.destroy(directory),
   };
 }

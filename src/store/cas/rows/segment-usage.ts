@@ -16,8 +16,8 @@ export class SegmentUsage {
   blobs = 0;
   bytes = 0;
   /** The same of notes. */
-  notes = 0;
-  noteBytes = 0;
+  keyRecords = 0;
+  keyRecordBytes = 0;
   /** Rows of blobs that are known to be damaged. */
   damaged = 0;
   readonly #segments = new Map<number, Usage>();
@@ -32,7 +32,7 @@ export class SegmentUsage {
   }
 
   get rows(): number {
-    return this.blobs + this.notes;
+    return this.blobs + this.keyRecords;
   }
 
   /** The same for a note's row. */
@@ -46,8 +46,8 @@ export class SegmentUsage {
 
   #count(row: BlobRow, by: 1 | -1): void {
     if (row.note) {
-      this.notes += by;
-      this.noteBytes += by * row.size;
+      this.keyRecords += by;
+      this.keyRecordBytes += by * row.size;
     } else {
       this.blobs += by;
       this.bytes += by * row.size;

@@ -17,7 +17,7 @@ export interface BlobRow {
   /** Some of its bytes are damaged. The blob counts as missing, but its undamaged parts can be read. */
   readonly damaged?: true | undefined;
   /** Kept only as long as something needs it. */
-  readonly part?: true | undefined;
+  readonly collectable?: true | undefined;
   /** A note, which is no blob: its hash is a key that its writer has chosen. */
   readonly note?: true | undefined;
 }
@@ -117,7 +117,7 @@ export function unlessNote(row: BlobRow | undefined): BlobRow | undefined {
 
 /** Whether `stat` must take the row for absent. */
 export function isHidden(row: BlobRow, { kept }: StatOptions): boolean {
-  return row.damaged === true || row.note === true || (kept === true && row.part === true);
+  return row.damaged === true || row.note === true || (kept === true && row.collectable === true);
 }
 
 export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {
@@ -135,7 +135,7 @@ export function readRow(words: Uint32Array, at: number): BlobRow {
     offset: words[at + offsetWord]!,
     large: (words[at + flagsWord]! & largeFlag) !== 0,
     damaged: hasFlags(words, at, damagedFlag) || undefined,
-    part: hasFlags(words, at, partFlag) || undefined,
+    collectable: hasFlags(words, at, partFlag) || undefined,
     note: hasFlags(words, at, noteFlag) || undefined,
   };
 }

@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../../base/async/all-done.js';
 import type { BackgroundTime } from '../../../base/async/background-time.js';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -30,7 +30,7 @@ export interface ScrubberDeps {
   readonly background: BackgroundTime;
   readonly report: StoreReport;
   /** Checks the notes whose keys begin with this byte; undefined where there are none. */
-  readonly checkNotes?: ((firstByte: number) => Promise<void>) | undefined;
+  readonly checkKeyRecords?: ((firstByte: number) => Promise<void>) | undefined;
   /** Called with each blob that is found damaged, to store its bytes again from another copy. Must not throw. */
   readonly mend?: ((hash: BlobHash) => Promise<void>) | undefined;
 }
@@ -67,7 +67,7 @@ export class Scrubber {
   #isSaved = true;
   #savedAt: number;
   readonly #closing = new AbortController();
-  readonly #turns = new Places(1);
+  readonly #turns = new Semaphore(1);
   #background: Promise<void> | undefined;
   /** Calls of `scrubNow` under way: while there are any, nothing pauses. */
   #hurried = 0;
@@ -105,9 +105,10 @@ export class Scrubber {
   /** A blob of this hash that is in the store was whole at this time or later, in Unix time. Undefined if it was never checked. */
   checkedSince(hash: BlobHash): number | undefined {
     const { lookedAt, underWay } = this.#record;
-    const part = hash[0]!;
-    if (underWay?.part === part && underWay.after && Buffer.compare(hash, underWay.after) <= 0) return underWay.began;
-    return lookedAt[part] || undefined;
+    const collectable = hash[0]!;
+    if (underWay?.collectable === collectable && underWay.after && Buffer.compare(hash, underWay.after) <= 0)
+      return underWay.began;
+    return lookedAt[collectable] || undefined;
   }
 
   /** Checks every blob, as fast as possible. Throws `canceled` when the signal is raised. */
@@ -118,8 +119,8 @@ export class Scrubber {
       await this.#turns.run(async () => {
         // Blobs that were checked before the call are checked again.
         this.#change({ underWay: undefined });
-        for (const part of this.#byAge()) {
-          await this.#lookAt(part, signal, (found) => {
+        for (const collectable of this.#byAge()) {
+          await this.#lookAt(collectable, signal, (found) => {
             total = sum(total, found);
             onProgress(total);
           });
@@ -148,7 +149,7 @@ export class Scrubber {
       if (signal.aborted) return;
       pause = await this.#turns
         .run(async () => {
-          await this.#lookAt(this.#record.underWay?.part ?? this.#byAge()[0]!, undefined, () => {});
+          await this.#lookAt(this.#record.underWay?.collectable ?? this.#byAge()[0]!, undefined, () => {});
           return this.#dueIn();
         })
         .catch((err: unknown) => {
@@ -179,14 +180,23 @@ export class Scrubber {
   }
 
   /** Checks a part, or the rest of it if it is under way. */
-  async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
+  async #lookAt(
+    collectable: number,
+    signal: AbortSignal | undefined,
+    onFound: (found: Scrubbed) => void,
+  ): Promise<void> {
     const { store, clock } = this.#deps;
-    let at: PartUnderWay = this.#record.underWay ?? { part, began: clock.now(), after: undefined, unreadable: 0 };
+    let at: PartUnderWay = this.#record.underWay ?? {
+      collectable,
+      began: clock.now(),
+      after: undefined,
+      unreadable: 0,
+    };
     const rest = this.#pace(signal);
     for (let isLast = false; !isLast; ) {
       this.#refuseWhenStopped(signal);
-      const listed = await store.list({ after: at.after ?? beforePart(part), limit: limits.scrubListCountMax });
-      const digests = listed.filter(({ hash }) => hash[0] === part);
+      const listed = await store.list({ after: at.after ?? beforePart(collectable), limit: limits.scrubListCountMax });
+      const digests = listed.filter(({ hash }) => hash[0] === collectable);
       isLast = digests.length < limits.scrubListCountMax;
       while (digests.length > 0) {
         this.#refuseWhenStopped(signal);
@@ -200,11 +210,11 @@ export class Scrubber {
         await this.#saveSometimes();
       }
     }
-    await this.#deps.checkNotes?.(part);
+    await this.#deps.checkKeyRecords?.(collectable);
     const { lookedAt, unreadable } = this.#record;
     this.#change({
-      lookedAt: lookedAt.with(part, at.began),
-      unreadable: unreadable.with(part, at.unreadable),
+      lookedAt: lookedAt.with(collectable, at.began),
+      unreadable: unreadable.with(collectable, at.unreadable),
       underWay: undefined,
     });
     await this.#saveSometimes();
@@ -241,7 +251,7 @@ export class Scrubber {
         worked += step;
         bytesRead += bytes;
         const atRate = (1000 * bytesRead) / limits.scrubBytesPerSecondMax - worked;
-        if (Math.max(atRate, (limits.backgroundTimeParts - 1) * worked) >= limits.scrubPauseMillisecondsMin) {
+        if (Math.max(atRate, (limits.backgroundTimeDivisor - 1) * worked) >= limits.scrubPauseMillisecondsMin) {
           await sleep(clock, Math.max(atRate, background.restAfter(worked)), this.#closing.signal);
           worked = 0;
           bytesRead = 0;

@@ -13,7 +13,7 @@ import type { TurnBudget } from '../../../base/node/turn-budget.js';
 import type { Quota } from '../../../base/quota.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import type { DiskReserve } from '../../../lib/log/disk-reserve.js';
-import type { AppendWitness, Log } from '../../../lib/log/log.js';
+import type { AppendObserver, Log } from '../../../lib/log/log.js';
 import type { RecordPlace } from '../../../lib/log/record.js';
 import { packedBlobRecord } from '../rows/blob-records.js';
 import type { Catalog } from '../rows/catalog.js';
@@ -31,7 +31,7 @@ export interface BatchWriterDeps {
   readonly turns: TurnBudget;
   readonly durability: Durability;
   readonly signal: AbortSignal | undefined;
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
   /** The bytes have already been checked against the digests. */
   readonly areVerified: boolean;
   /** Called in log order, when a small blob's record is durable. */
@@ -40,7 +40,7 @@ export interface BatchWriterDeps {
   readonly writeOne: (blob: NamedBlob) => Promise<WriteResult>;
 }
 
-export class BatchWriter implements AppendWitness {
+export class BatchWriter implements AppendObserver {
   readonly #deps: BatchWriterDeps;
   readonly #blobs: readonly NamedBlob[];
   /** While a blob is under way, this has the answer that it gets if all goes well. */
@@ -103,11 +103,11 @@ export class BatchWriter implements AppendWitness {
   }
 
   #beginSmall(index: number, blob: NamedBlob, digest: Digest): void {
-    const { log, catalog, commits, reserve, quota, part } = this.#deps;
+    const { log, catalog, commits, reserve, quota, collectable } = this.#deps;
     quota?.want(digest.hash);
-    const existed = digest.size === 0 || (part ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
+    const existed = digest.size === 0 || (collectable ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
     // A part that replaces a damaged blob may have to stay a standalone blob, which a single write decides.
-    if (!existed && ((part && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
+    if (!existed && ((collectable && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);
       return;
     }
@@ -123,7 +123,7 @@ export class BatchWriter implements AppendWitness {
       return;
     }
     try {
-      log.enqueue(packedBlobRecord(digest.hash, blob.bytes, part), this, index);
+      log.enqueue(packedBlobRecord(digest.hash, blob.bytes, collectable), this, index);
     } catch (error) {
       this.failed(index, error);
     }

@@ -37,18 +37,18 @@ export class BlobCommits {
   }
 
   /** What was spooled belongs to this from the call on. */
-  async commit(spooled: Spooled, { expect, part }: WriteOptions): Promise<WriteResult> {
+  async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     const { catalog, files } = this.#deps;
     try {
       checkExpected(expect, digest);
       if (digest.size === 0) return this.result(emptyDigest, true);
-      if (part) await this.#deps.allow('parts');
+      if (collectable) await this.#deps.allow('parts');
       await this.#deps.log.waitForRoom();
       const existed = await this.queue.run(
         digest.hash,
-        () => (part ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
-        () => this.#commitNew(spooled, part && this.#staysPart(digest.hash)),
+        () => (collectable ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
+        () => this.#commitNew(spooled, collectable && this.#staysPart(digest.hash)),
       );
       if (existed) await dropSpooled(files.temporary, spooled);
       return this.result(digest, existed);
@@ -70,35 +70,40 @@ export class BlobCommits {
   /** A part that replaces a damaged standalone blob repairs that blob, so GC must not delete it later. */
   #staysPart(hash: BlobHash): true | undefined {
     const replaced = this.#deps.catalog.find(hash);
-    return replaced === undefined || replaced.part === true || undefined;
+    return replaced === undefined || replaced.collectable === true || undefined;
   }
 
-  async #commitNew(spooled: Spooled, part: true | undefined): Promise<void> {
+  async #commitNew(spooled: Spooled, collectable: true | undefined): Promise<void> {
     const { syncFailure, reserve, quota } = this.#deps;
     const { size } = spooled.digest;
     syncFailure.refuseWrites();
     reserve.refuseWhenFull();
     quota?.take(size);
     try {
-      await (spooled.kind === 'packed' ? this.#commitPacked(spooled, part) : this.#commitLarge(spooled, part));
+      await (spooled.kind === 'packed'
+        ? this.#commitPacked(spooled, collectable)
+        : this.#commitLarge(spooled, collectable));
     } finally {
       quota?.settle(size);
     }
   }
 
-  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, part: true | undefined): Promise<void> {
-    const record = packedBlobRecord(digest.hash, bytes, part);
-    return this.#deps.log.append(record, (place) => this.appear(digest, place, { large: false, part }));
+  #commitPacked({ digest, bytes }: Spooled & { kind: 'packed' }, collectable: true | undefined): Promise<void> {
+    const record = packedBlobRecord(digest.hash, bytes, collectable);
+    return this.#deps.log.append(record, (place) => this.appear(digest, place, { large: false, collectable }));
   }
 
   /** Runs in log order, when the blob's record is durable. */
-  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'part'>): void {
-    if (!kind.part) this.#deps.quota?.want(digest.hash);
+  appear(digest: Digest, { segment, offset }: RecordPlace, kind: Pick<BlobRow, 'large' | 'collectable'>): void {
+    if (!kind.collectable) this.#deps.quota?.want(digest.hash);
     this.#deps.catalog.place(digest.hash, { size: digest.size, segment, offset, ...kind });
-    if (!kind.part) this.queue.announce(digest);
+    if (!kind.collectable) this.queue.announce(digest);
   }
 
-  async #commitLarge({ digest, file, checksums }: Spooled & { kind: 'large' }, part: true | undefined): Promise<void> {
+  async #commitLarge(
+    { digest, file, checksums }: Spooled & { kind: 'large' },
+    collectable: true | undefined,
+  ): Promise<void> {
     const { log, files, durability, lagging, syncFailure } = this.#deps;
     const lazily = durability === 'memory';
     if (!lazily) await syncFailure.guard(() => file.sync());
@@ -108,8 +113,8 @@ export class BlobCommits {
       if (!lazily) await syncFailure.guard(() => files.syncDirectory(digest.hash));
       syncFailure.refuseWrites();
       if (lazily) lagging.addUnsynced(name);
-      const record = largeBlobRecord(digest, { file: name.file, unsynced: lazily, part }, checksums);
-      await log.append(record, (place) => this.appear(digest, place, { large: true, part }));
+      const record = largeBlobRecord(digest, { file: name.file, unsynced: lazily, collectable }, checksums);
+      await log.append(record, (place) => this.appear(digest, place, { large: true, collectable }));
     } catch (error) {
       lagging.forgetUnsynced(name);
       // After a failed sync nobody knows whether the record is in the log, so

@@ -58,7 +58,7 @@ export class Spool {
   async take(piece: Uint8Array): Promise<void> {
     this.#size += piece.length;
     if (this.#size > this.#sizeMax) this.#refuseSize();
-    if (piece.length >= limits.spoolGatheredBytesMax && this.#isLarge) {
+    if (piece.length >= limits.spoolBufferedBytesMax && this.#isLarge) {
       const gathered = this.#buffer.subarray(0, this.#buffered);
       this.#buffer = noBytes;
       this.#buffered = 0;

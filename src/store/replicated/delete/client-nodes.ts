@@ -4,7 +4,7 @@ import { CairnError } from '../../../base/errors.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 
 /** A node that says this tells what its clients hold, and stores no root without a look at the epoch. */
-export const sweepsParts = 'sweeps-parts';
+export const supportsTwoPhaseDelete = 'sweeps-parts';
 
 /**
  * Names of the nodes that may have clients. `members` names those that keep the metadata, as servers of release 0.1.0 may that are in
@@ -14,7 +14,9 @@ export function clientNodes(
   nodes: readonly Pick<ClusterNode, 'nodeId' | 'capabilities' | 'isOnline'>[],
   members: readonly string[],
 ): string[] {
-  const ready = new Set(nodes.filter((node) => node.capabilities.includes(sweepsParts)).map(({ nodeId }) => nodeId));
+  const ready = new Set(
+    nodes.filter((node) => node.capabilities.includes(supportsTwoPhaseDelete)).map(({ nodeId }) => nodeId),
+  );
   const old = [...nodes.map(({ nodeId }) => nodeId), ...members].filter((name) => !ready.has(name));
   if (old.length > 0) {
     const names = [...new Set(old)].join(', ');

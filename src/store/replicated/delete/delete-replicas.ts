@@ -26,11 +26,11 @@ async function deleteOnAll(
   const { map, behind, tombstones } = deps;
   refuseWhenCutOff(map);
   // Parts that come back are collected once more.
-  const withOldBlobs = options.partsOnly ? [] : map.withOldBlobs;
+  const withOldBlobs = options.collectableOnly ? [] : map.withOldBlobs;
   const isUp = (nodeId: string) => map.isUp(nodeId);
   const known = { placement: map.placement, withOldBlobs };
   for (const hash of hashes) if (!canDelete(known, hash, isUp)) throw refusalToDelete(known, hash, isUp);
-  const kind = options.partsOnly ? 'collected' : 'deleted';
+  const kind = options.collectableOnly ? 'collected' : 'deleted';
   await tombstones.record(hashes, kind);
   const { placement } = map;
   const quorum = { placement, withOldBlobs };

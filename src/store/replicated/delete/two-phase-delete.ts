@@ -14,18 +14,18 @@ import type { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
-import { groupOf, type Placement } from '../placement/placement.js';
-import type { BehindRows, Missed } from '../placement/stale-marks.js';
+import { type Placement, partitionOf } from '../placement/placement.js';
+import type { Missed, StaleMarks } from '../placement/stale-marks.js';
 import { type Copies, type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
 import { NodeStores } from '../quorum/node-stores.js';
 import type { Tombstones } from '../quorum/tombstones.js';
-import type { SweptBlobs, SweptNode } from '../replica/delete-participant.js';
+import type { DeleteParticipant, SweptBlobs } from '../replica/delete-participant.js';
 
-export interface SweepsDeps {
+export interface TwoPhaseDeletesDeps {
   readonly map: ClusterMap;
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<StaleMarks, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   /** A backfill waits for the deletions in here before it decides about their blobs. */
   readonly changes: Pick<ChangesUnderWay, 'add'>;
@@ -33,10 +33,10 @@ export interface SweepsDeps {
   readonly random: Random;
   /** Names of the nodes that have clients. `failed_precondition` while there are some that know nothing of sweeps. */
   clientNodes(): Promise<readonly string[]>;
-  nodeOf(nodeId: string): SweptNode;
+  nodeOf(nodeId: string): DeleteParticipant;
 }
 
-/** See `CondemnedBlobs` in `retain/`. */
+/** See `PendingDeletes` in `retain/`. */
 export interface BegunSweep {
   readonly blobs: readonly BlobHash[];
   readonly refused?: ReadonlyMap<string, CairnError>;
@@ -45,7 +45,7 @@ export interface BegunSweep {
 
 /** Everybody who keeps one of the blobs, with its group. */
 export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): Missed[] {
-  return [...new Set(blobs.map((blob) => groupOf(placement, blob)))].flatMap((group) => {
+  return [...new Set(blobs.map((blob) => partitionOf(placement, blob)))].flatMap((group) => {
     const { replicas, joining, leaving } = placement.groups[group]!;
     return [...replicas, ...joining, ...leaving].map((nodeId) => ({ nodeId, group }));
   });
@@ -64,12 +64,12 @@ function isCondemnedAt({ condemned }: Pick<Sweep, 'condemned'>, blob: BlobHash):
   return (nodeId) => condemned.get(nodeId)?.has(key) === true;
 }
 
-export class Sweeps {
+export class TwoPhaseDeletes {
   readonly takesOrders = true;
-  readonly #deps: SweepsDeps;
-  readonly #nodes: NodeStores<SweptNode>;
+  readonly #deps: TwoPhaseDeletesDeps;
+  readonly #nodes: NodeStores<DeleteParticipant>;
 
-  constructor(deps: SweepsDeps) {
+  constructor(deps: TwoPhaseDeletesDeps) {
     this.#deps = deps;
     this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
   }
@@ -159,7 +159,7 @@ export class Sweeps {
   /** What each node answers about its blobs. When that is enough, a node that hangs is waited for no longer than a slow one deserves. */
   async #askAll<T>(
     questions: ReadonlyMap<string, readonly BlobHash[]>,
-    ask: (node: SweptNode, blobs: readonly BlobHash[]) => Promise<T>,
+    ask: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
     isEnough: (done: ReadonlyMap<string, T>) => boolean,
   ): Promise<ReadonlyMap<string, T>> {
     const nodes = this.#nodes;
@@ -196,7 +196,7 @@ export class Sweeps {
   async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
     const { map, clock, behind, tombstones } = this.#deps;
     // After a long pause the replicas may have given up.
-    const isLate = clock.monotonic() - beganAt > limits.condemnedMilliseconds / 2;
+    const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
     const going = isLate || !map.isCurrent ? [] : unneeded;
     const questions = new Map(
       [...condemned].map(([nodeId, keys]) => [nodeId, going.filter((blob) => keys.has(hashKey(blob)))]),

@@ -1,7 +1,7 @@
 // What nodes ask of each other's notes.
 
 import type { BlobHash } from '../../../base/digest.js';
-import type { Note } from '../../../base/key-record-store.js';
+import type { KeyRecord } from '../../../base/key-record-store.js';
 
 /** A reference that needs a blob. */
 export interface NeedingReference {
@@ -10,16 +10,16 @@ export interface NeedingReference {
   readonly key: string;
 }
 
-export interface NodeNotes {
-  /** As `NoteStore.read`. */
+export interface NodeKeyRecords {
+  /** As `KeyRecordStore.read`. */
   readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
   /** Writes those notes that win over what the node has. `conflict` when it does not keep one of them. */
-  mergeNotes(notes: readonly Note[]): Promise<void>;
+  mergeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /**
    * In order of keys, from behind `after`; none mean the end. Empty ones say nothing: they are damaged, or only tell how far the node has
    * looked.
    */
-  listNotes(after: BlobHash | undefined): Promise<Note[]>;
+  listNotes(after: BlobHash | undefined): Promise<KeyRecord[]>;
   /** For each of the blobs that the node's references need, one of these. */
   findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]>;
 }

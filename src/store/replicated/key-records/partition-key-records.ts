@@ -3,27 +3,27 @@
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
-import type { Note, NoteStore } from '../../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf, lastBefore } from '../placement/placement.js';
+import { lastBefore, partitionOf } from '../placement/placement.js';
 import { firstToSucceed } from '../quorum/first-to-succeed.js';
 import type { NodeStores } from '../quorum/node-stores.js';
 import { readersOf } from '../quorum/replica-set.js';
-import type { NodeNotes } from './node-key-records.js';
-import type { OwnNodeNotes } from './replica-key-records.js';
+import type { NodeKeyRecords } from './node-key-records.js';
+import type { ReplicaKeyRecords } from './replica-key-records.js';
 
-export interface GroupNotesDeps {
+export interface PartitionKeyRecordsDeps {
   readonly map: ClusterMap;
-  readonly own: OwnNodeNotes;
-  readonly nodes: NodeStores<NodeNotes>;
+  readonly own: ReplicaKeyRecords;
+  readonly nodes: NodeStores<NodeKeyRecords>;
   /** The notes of the whole cluster. */
-  readonly replicated: Pick<NoteStore, 'write'>;
+  readonly replicated: Pick<KeyRecordStore, 'write'>;
 }
 
-export class GroupNotes {
-  readonly #deps: GroupNotesDeps;
+export class PartitionKeyRecords {
+  readonly #deps: PartitionKeyRecordsDeps;
 
-  constructor(deps: GroupNotesDeps) {
+  constructor(deps: PartitionKeyRecordsDeps) {
     this.#deps = deps;
   }
 
@@ -31,8 +31,8 @@ export class GroupNotes {
   async fill(group: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
     const { nodes, own } = this.#deps;
     for (const nodeId of nodeIds) {
-      const list = (after: BlobHash | undefined) => nodes.ask(nodeId, (notes) => notes.listNotes(after));
-      for await (const notes of this.#pages(group, list, signal)) await own.mergeNotes(notes);
+      const list = (after: BlobHash | undefined) => nodes.ask(nodeId, (keyRecords) => keyRecords.listNotes(after));
+      for await (const keyRecords of this.#pages(group, list, signal)) await own.mergeNotes(keyRecords);
     }
   }
 
@@ -45,22 +45,22 @@ export class GroupNotes {
   /** Leaves to the others what this node has of the group, which it then has no more. */
   async leave(group: number, signal: AbortSignal | undefined): Promise<void> {
     const { replicated, own } = this.#deps;
-    for await (const notes of this.#pages(group, (after) => own.listNotes(after), signal)) {
-      await replicated.write(notes);
-      await own.delete(notes.map(({ key }) => key));
+    for await (const keyRecords of this.#pages(group, (after) => own.listNotes(after), signal)) {
+      await replicated.write(keyRecords);
+      await own.delete(keyRecords.map(({ key }) => key));
     }
   }
 
   /** Those of the whole cluster, in order of their keys, from behind `after`; none mean the end. */
-  async list(after: BlobHash | undefined): Promise<readonly Note[]> {
+  async list(after: BlobHash | undefined): Promise<readonly KeyRecord[]> {
     const { nodes, map } = this.#deps;
     const { placement } = map;
-    const first = after === undefined ? 0 : groupOf(placement, after);
+    const first = after === undefined ? 0 : partitionOf(placement, after);
     for (let group = first; group < placement.groups.length; group++) {
       const readers = readersOf(this.#deps, group);
       if (readers.length === 0) continue;
       const list = (from: BlobHash | undefined) =>
-        firstToSucceed(readers.map((nodeId) => () => nodes.ask(nodeId, (notes) => notes.listNotes(from))));
+        firstToSucceed(readers.map((nodeId) => () => nodes.ask(nodeId, (keyRecords) => keyRecords.listNotes(from))));
       const pages = this.#pages(group, list, undefined, group === first ? after : undefined);
       const { value } = await pages.next();
       if (value !== undefined) return value;
@@ -70,17 +70,17 @@ export class GroupNotes {
 
   async *#pages(
     group: number,
-    list: (after: BlobHash | undefined) => Promise<Note[]>,
+    list: (after: BlobHash | undefined) => Promise<KeyRecord[]>,
     signal: AbortSignal | undefined,
     from?: BlobHash,
-  ): AsyncGenerator<Note[], undefined> {
+  ): AsyncGenerator<KeyRecord[], undefined> {
     const { placement } = this.#deps.map;
     const end = lastBefore(placement, group + 1)!;
     for (let after = from ?? lastBefore(placement, group); ; ) {
       refuseWhenCanceled(signal);
       const page = await list(after);
-      const notes = page.filter(({ key, bytes }) => groupOf(placement, key) === group && bytes.length > 0);
-      if (notes.length > 0) yield notes;
+      const keyRecords = page.filter(({ key, bytes }) => partitionOf(placement, key) === group && bytes.length > 0);
+      if (keyRecords.length > 0) yield keyRecords;
       after = page.at(-1)?.key;
       if (after === undefined || Buffer.compare(after, end) >= 0) return;
     }

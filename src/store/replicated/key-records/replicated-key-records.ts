@@ -6,39 +6,39 @@
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import type { Note, NoteStore } from '../../../base/key-record-store.js';
+import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
 import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
-import { groupOf, majority } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import { majority, partitionOf } from '../placement/placement.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { type Copies, type CopyAttempt, gatherCopies } from '../quorum/await-quorum.js';
 import { noteMissed } from '../quorum/mark-stale.js';
 import type { NodeStores } from '../quorum/node-stores.js';
 import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
 import { canHide, enoughWithout, readersOf, wakeSpared, writersOf } from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
-import type { NeedingReference, NodeNotes } from './node-key-records.js';
+import type { NeedingReference, NodeKeyRecords } from './node-key-records.js';
 
-export interface ReplicatedNotesDeps extends AskAboutDeps<NodeNotes> {
+export interface ReplicatedKeyRecordsDeps extends AskAboutDeps<NodeKeyRecords> {
   readonly map: ClusterMap;
-  readonly nodes: NodeStores<NodeNotes>;
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly nodes: NodeStores<NodeKeyRecords>;
+  readonly behind: Pick<StaleMarks, 'note'>;
   /** As `OwnNodeNotesParts.isLater`. */
   readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
   /** Of this node, which hears of most notes. */
-  readonly written: NoteStore['written'];
+  readonly written: KeyRecordStore['written'];
 }
 
-export class ReplicatedNotes implements NoteStore {
-  readonly written: NoteStore['written'];
-  readonly #deps: ReplicatedNotesDeps;
+export class ReplicatedKeyRecords implements KeyRecordStore {
+  readonly written: KeyRecordStore['written'];
+  readonly #deps: ReplicatedKeyRecordsDeps;
 
-  constructor(deps: ReplicatedNotesDeps) {
+  constructor(deps: ReplicatedKeyRecordsDeps) {
     this.#deps = deps;
     this.written = deps.written;
   }
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
-    const ask = (notes: NodeNotes, some: readonly BlobHash[]) => notes.readNotes(some);
+    const ask = (keyRecords: NodeKeyRecords, some: readonly BlobHash[]) => keyRecords.readNotes(some);
     /** Groups whose nearest reader has all notes that were answered. */
     const believed = new Set<number>();
     const nearestOf = (group: number) => {
@@ -52,7 +52,8 @@ export class ReplicatedNotes implements NoteStore {
     );
     const found = nearest.map(({ given }) => given[0]);
     const left = keys.flatMap((key, at) => {
-      const isKnown = found[at] !== undefined || (nearest[at]!.silent.size === 0 && believed.has(this.#groupOf(key)));
+      const isKnown =
+        found[at] !== undefined || (nearest[at]!.silent.size === 0 && believed.has(this.#partitionOf(key)));
       return isKnown ? [] : [at];
     });
     const others = await askAbout(
@@ -68,8 +69,8 @@ export class ReplicatedNotes implements NoteStore {
     );
     for (const [i, { given, silent }] of others.entries()) {
       const at = left[i]!;
-      const notes = given.filter((note) => note !== undefined);
-      found[at] = notes.reduce<Uint8Array | undefined>(
+      const keyRecords = given.filter((note) => note !== undefined);
+      found[at] = keyRecords.reduce<Uint8Array | undefined>(
         (last, note) => (last === undefined || this.#deps.isLater(note, last) ? note : last),
         undefined,
       );
@@ -82,8 +83,8 @@ export class ReplicatedNotes implements NoteStore {
     return readersOf(this.#deps, group);
   }
 
-  #groupOf(key: BlobHash): number {
-    return groupOf(this.#deps.map.placement, key);
+  #partitionOf(key: BlobHash): number {
+    return partitionOf(this.#deps.map.placement, key);
   }
 
   #missesNothing(nodeId: string, group: number): boolean {
@@ -94,7 +95,7 @@ export class ReplicatedNotes implements NoteStore {
 
   /** Whether what was written last could be on these nodes alone. */
   #canHide(key: BlobHash, silent: readonly string[]): boolean {
-    return canHide(this.#deps.map, this.#groupOf(key), silent);
+    return canHide(this.#deps.map, this.#partitionOf(key), silent);
   }
 
   /** Fails if a note that nobody has could be on a majority of the nodes that did not answer. */
@@ -103,17 +104,17 @@ export class ReplicatedNotes implements NoteStore {
     throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked what lies under a key`);
   }
 
-  write(notes: readonly Note[]): Promise<void> {
-    return this.#write(notes, false);
+  write(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return this.#write(keyRecords, false);
   }
 
-  async #write(notes: readonly Note[], isLast: boolean): Promise<void> {
+  async #write(keyRecords: readonly KeyRecord[], isLast: boolean): Promise<void> {
     const { map, nodes, clock } = this.#deps;
-    const batches = new Map<string, Set<Note>>();
-    const groups = [...new Set(notes.map(({ key }) => map.placement.groups[this.#groupOf(key)]!))];
+    const batches = new Map<string, Set<KeyRecord>>();
+    const groups = [...new Set(keyRecords.map(({ key }) => map.placement.groups[this.#partitionOf(key)]!))];
     const writers = new Map(groups.map((group) => [group, writersOf(this.#deps, group, majority(group))]));
-    for (const note of notes) {
-      for (const nodeId of writers.get(map.placement.groups[this.#groupOf(note.key)]!)!) {
+    for (const note of keyRecords) {
+      for (const nodeId of writers.get(map.placement.groups[this.#partitionOf(note.key)]!)!) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, new Set([note]));
         else batch.add(note);
@@ -130,21 +131,21 @@ export class ReplicatedNotes implements NoteStore {
     if (failed.length > 0) {
       const woken = failed.filter((group) => wakeSpared(this.#deps, group, copies));
       if (woken.length === 0 || isLast) throw failureOf(copies.failed, undefined);
-      return this.#write(notes, true);
+      return this.#write(keyRecords, true);
     }
     refuseWhenCutOff(map);
-    const written = notes.map((note) => {
+    const written = keyRecords.map((note) => {
       const has = (nodeId: string) => copies.done.has(nodeId) && batches.get(nodeId)!.has(note);
       return { hash: note.key, done: { has } };
     });
     const areOnMost = await noteMissed(this.#deps, written);
-    const left = notes.filter((_, at) => !areOnMost[at]);
+    const left = keyRecords.filter((_, at) => !areOnMost[at]);
     if (left.length > 0) await this.#write(left, isLast);
   }
 
   /** Replicas that have them already write nothing. */
-  keep(notes: readonly Note[]): Promise<void> {
-    return this.write(notes);
+  keep(keyRecords: readonly KeyRecord[]): Promise<void> {
+    return this.write(keyRecords);
   }
 
   /** Of all nodes. `unavailable` when so many do not answer that a reference could be overlooked. */
@@ -161,7 +162,7 @@ export class ReplicatedNotes implements NoteStore {
       .filter((nodeId) => map.isUp(nodeId))
       .map((nodeId): CopyAttempt<NeedingReference[]> => {
         const run = (stopped: AbortSignal) =>
-          nodes.ask(nodeId, (notes) => unlessCanceled(notes.findReferences(blobs), stopped), stopped);
+          nodes.ask(nodeId, (keyRecords) => unlessCanceled(keyRecords.findReferences(blobs), stopped), stopped);
         return { nodeId, run };
       });
     const isHidden = ({ done }: Copies<unknown>) =>

@@ -2,7 +2,7 @@
 
 import type { NodeState } from '../../../cluster/cluster.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
-import { sweepsParts } from '../delete/client-nodes.js';
+import { supportsTwoPhaseDelete } from '../delete/client-nodes.js';
 import type { ClusterMap } from './cluster-map.js';
 import { holdsBlobs, writesTombstones } from './data-nodes.js';
 import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';
@@ -104,7 +104,9 @@ export class FollowedMap implements ClusterMap {
   get recordsDeletions(): boolean {
     return this.#deps.nodes
       .list()
-      .every(({ capabilities }) => !capabilities.includes(sweepsParts) || capabilities.includes(writesTombstones));
+      .every(
+        ({ capabilities }) => !capabilities.includes(supportsTwoPhaseDelete) || capabilities.includes(writesTombstones),
+      );
   }
 
   distance(nodeId: string): number {

@@ -16,7 +16,7 @@ import type { DataNode } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { behindKey } from './stale-marks.js';
 
-export interface LostCopiesDeps {
+export interface LostPartitionsDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly map: Pick<ClusterMap, 'placement' | 'placementRevision' | 'isBehind' | 'onChange'>;
   readonly clock: Clock;
@@ -27,7 +27,7 @@ export interface LostCopiesDeps {
 type IsKnown = (nodeId: string) => boolean;
 
 /** Groups of which too many nodes are gone for good for the others to know all blobs. They take no writes, and cannot be copied. */
-export function lostGroups({ map }: Pick<LostCopiesDeps, 'map'>, isKnown: IsKnown): number[] {
+export function lostGroups({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: IsKnown): number[] {
   return [...map.placement.groups.entries()].flatMap(([index, group]) => {
     const left = group.replicas.filter(isKnown);
     const isWhole = left.length >= majority(group) || left.some((nodeId) => !map.isBehind(nodeId, index));
@@ -39,12 +39,16 @@ export function lostGroups({ map }: Pick<LostCopiesDeps, 'map'>, isKnown: IsKnow
  * Has lost groups go on with what their other nodes have left, or with nothing, on one of `nodes`. `no_node` when a group needs one,
  * and none is open.
  */
-export async function acceptLoss(deps: LostCopiesDeps, isKnown: IsKnown, nodes: readonly DataNode[]): Promise<void> {
+export async function acceptLoss(
+  deps: LostPartitionsDeps,
+  isKnown: IsKnown,
+  nodes: readonly DataNode[],
+): Promise<void> {
   while (lostGroups(deps, isKnown).length > 0) {
     await changePlacement(deps, (placement) => {
       const groups = [...placement.groups];
       const rows: KeyRange[] = [];
-      for (const index of lostGroups(deps, isKnown).slice(0, limits.lossesAtOnceCountMax)) {
+      for (const index of lostGroups(deps, isKnown).slice(0, limits.lossesPerChangeCountMax)) {
         const { replicas, joining, leaving } = groups[index]!;
         const [first = newcomerFor(index, nodes), ...others] = [...replicas, ...leaving, ...joining].filter(isKnown);
         // Those that leave send the first what it lacks, as long as they do not count as behind.
@@ -74,7 +78,7 @@ interface Change {
 
 /** `next` gives undefined when nothing is to change. Resolves when the map shows the change. */
 async function changePlacement(
-  { kv, map, clock, random }: LostCopiesDeps,
+  { kv, map, clock, random }: LostPartitionsDeps,
   next: (placement: Placement) => Change | undefined,
 ): Promise<void> {
   await untilCommitted({ clock, random }, async () => {

@@ -8,12 +8,12 @@
 import type { Placement } from './placement.js';
 import { type Holder, neighboursOf, PlacementDraft } from './placement-draft.js';
 import { canSplit, splitGroups } from './placement-size.js';
-import { type PlacementAims, possibleCopies } from './placement-target.js';
+import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 import { settleGroup, urgencyToReplace } from './settle-partition.js';
 
 /** Answers the same object when there is nothing to do but to wait for nodes. */
-export function nextPlacement(placement: Placement, aims: PlacementAims): Placement {
-  const copies = possibleCopies(aims);
+export function nextPlacement(placement: Placement, aims: PlacementTarget): Placement {
+  const copies = possibleReplicas(aims);
   if (copies === 0) return placement;
   const nodes = new Map(aims.nodes.map((node) => [node.nodeId, node]));
   const groups = placement.groups.map((group, index) =>
@@ -93,14 +93,14 @@ function evenOut(draft: PlacementDraft, copies: number): void {
     const taker = takers.reduce((least, holder) =>
       fullnessWithOneMore(holder) < fullnessWithOneMore(least) ? holder : least,
     );
-    if (takeGroup(draft, groups, taker, fullest)) continue;
+    if (takePartition(draft, groups, taker, fullest)) continue;
     failed.add(taker);
     failures.set(taker.zone, (failures.get(taker.zone) ?? 0) + 1);
   }
 }
 
 /** Gives the node a group of the fullest possible other, without bringing copies closer together. */
-function takeGroup(draft: PlacementDraft, groups: readonly number[], taker: Holder, fullest: number): boolean {
+function takePartition(draft: PlacementDraft, groups: readonly number[], taker: Holder, fullest: number): boolean {
   let best: { readonly index: number; readonly leaver: Holder } | undefined;
   let most = fullnessWithOneMore(taker);
   // From somewhere else for every node, or the newest nodes would get the same groups.

@@ -3,10 +3,10 @@
 import { nextPlacement } from './next-placement.js';
 import type { Placement } from './placement.js';
 import { withFilled, withLeft } from './placement-events.js';
-import type { PlacementAims } from './placement-target.js';
+import type { PlacementTarget } from './placement-target.js';
 
 /** The number of copies of groups that nodes have yet to fetch. Plays all steps as if nodes were done with each at once. */
-export function countMoves(placement: Placement, aims: PlacementAims): number {
+export function countMoves(placement: Placement, aims: PlacementTarget): number {
   let moves = 0;
   let now = placement;
   for (;;) {

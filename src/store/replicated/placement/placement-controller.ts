@@ -9,7 +9,7 @@ import { type MoveReport, movedKey } from './move-reports.js';
 import { nextPlacement } from './next-placement.js';
 import { encodePlacement, type Placement, type PlacementGroup, placementKey } from './placement.js';
 import { firstPlacement, withFilled, withLeft } from './placement-events.js';
-import type { PlacementAims } from './placement-target.js';
+import type { PlacementTarget } from './placement-target.js';
 import { mustBeWhole } from './settle-partition.js';
 import { behindKey, behindPrefix, type Missed, missedAgain } from './stale-marks.js';
 
@@ -19,12 +19,12 @@ export interface PlacementState {
   readonly row: KeyValue | undefined;
   readonly placement: Placement;
   readonly reports: readonly MoveReport[];
-  readonly aims: PlacementAims;
+  readonly aims: PlacementTarget;
   /** Nodes that may have blobs from before there was a placement. */
   readonly holders: readonly string[];
 }
 
-export interface PlacementKeeperDeps {
+export interface PlacementControllerDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Undefined while there is nothing to go by, or it is another node's turn. */
@@ -37,14 +37,14 @@ export interface PlacementKeeperDeps {
   readonly onFailed: (error: unknown) => void;
 }
 
-export class PlacementKeeper {
-  readonly #deps: PlacementKeeperDeps;
+export class PlacementController {
+  readonly #deps: PlacementControllerDeps;
   #cancel = () => {};
   #working: Promise<void> | undefined;
   #isInTrouble = false;
   #isClosed = false;
 
-  constructor(deps: PlacementKeeperDeps) {
+  constructor(deps: PlacementControllerDeps) {
     this.#deps = deps;
   }
 
@@ -67,7 +67,7 @@ export class PlacementKeeper {
         // The rows that follow from this change are seen a little later.
         if (!this.#isClosed) {
           this.#cancel = this.#deps.clock.after(
-            isChanged ? limits.placementStepMilliseconds : limits.placementLookMilliseconds,
+            isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds,
             () => this.look(),
           );
         }
@@ -89,7 +89,7 @@ export class PlacementKeeper {
     if (row === undefined) await this.#deps.beginsPlacing();
     // A node that has missed something since it has filled a group fills it once more. The others do not wait for that.
     const isDue = ({ nodeId, group, outcome }: MoveReport) => outcome !== 'filled' || !aims.isBehind(nodeId, group);
-    const reports = now.reports.filter(isDue).slice(0, limits.moveReportsAtOnceCountMax);
+    const reports = now.reports.filter(isDue).slice(0, limits.moveReportsPerChangeCountMax);
     const reported = after(now, reports);
     const wanted = row === undefined ? firstPlacement(aims, holders) : nextPlacement(reported, aims);
     const { placement, joins, losses, whole } = withFewMoves(reported, wanted);
@@ -189,7 +189,7 @@ function withFewMoves(before: Placement, wanted: Placement): Moves {
     const replaced = group.leaving.filter((nodeId) => was.replicas.includes(nodeId));
     const staying = mustBeWhole(was.replicas.length, group.replicas.length) ? group.replicas : [];
     const movesCount = [joins, losses, whole, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
-    if (movesCount > limits.joinsAtOnceCountMax) return was;
+    if (movesCount > limits.joinsPerChangeCountMax) return was;
     const inGroup = (nodeId: string): Missed => ({ nodeId, group: index });
     joins.push(...coming.map(inGroup));
     losses.push(...replaced.map(inGroup));

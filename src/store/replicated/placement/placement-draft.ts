@@ -1,7 +1,7 @@
 // A placement while it is being changed: who is going to have how many groups, and who gets one next.
 
 import { majority, type PlacementGroup } from './placement.js';
-import type { DataNode, PlacementAims } from './placement-target.js';
+import type { DataNode, PlacementTarget } from './placement-target.js';
 import { draw, nameSeed } from './rendezvous.js';
 import { urgencyToReplace } from './settle-partition.js';
 
@@ -29,11 +29,11 @@ export class PlacementDraft {
   /** Who is going to have each group. */
   readonly #seats: (readonly Counted[])[];
   readonly #copies: number;
-  readonly #aims: PlacementAims;
+  readonly #aims: PlacementTarget;
   /** Groups for each unit of weight. */
   readonly #share: number;
 
-  constructor(groups: readonly PlacementGroup[], copies: number, aims: PlacementAims) {
+  constructor(groups: readonly PlacementGroup[], copies: number, aims: PlacementTarget) {
     const holders = aims.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), groups: 0, fills: 0 }));
     // Neither the order in which nodes are given nor their numbering decides anything.
     holders.sort((a, b) => a.seed - b.seed || (a.nodeId < b.nodeId ? -1 : 1));

@@ -3,7 +3,7 @@
 import type { Placement, PlacementGroup } from './placement.js';
 import { PlacementDraft } from './placement-draft.js';
 import { wantedBits } from './placement-size.js';
-import type { PlacementAims } from './placement-target.js';
+import type { PlacementTarget } from './placement-target.js';
 
 /** Nodes that are looked at for a place in the first placement, of which a very large cluster has many to give. */
 const candidatesMax = 16;
@@ -13,7 +13,7 @@ const candidatesMax = 16;
  * one of them, and the others leave it, which brings together what they have; the steps that follow make copies. One node at least must
  * be open.
  */
-export function firstPlacement(aims: PlacementAims, holders: readonly string[]): Placement {
+export function firstPlacement(aims: PlacementTarget, holders: readonly string[]): Placement {
   const isFresh = holders.length === 0;
   const nodes = aims.nodes.filter(({ nodeId, use }) => (isFresh ? use === 'open' : holders.includes(nodeId)));
   const copies = isFresh ? Math.min(aims.copies, nodes.length) : 1;

@@ -18,7 +18,7 @@ export interface DataNode {
   readonly use: 'open' | 'kept' | 'draining' | 'excluded' | 'lost';
 }
 
-export interface PlacementAims {
+export interface PlacementTarget {
   /** A node that is not among them never comes back. */
   readonly nodes: readonly DataNode[];
   /** How many copies of each blob are wanted, if there are as many nodes. */
@@ -32,14 +32,14 @@ export interface PlacementAims {
 }
 
 /** Whether a partition has fewer replicas than it could have, not counting lost ones. Its joining node then repairs it. */
-export function needsRepair({ groups }: Placement, aims: Pick<PlacementAims, 'nodes' | 'copies'>): boolean {
+export function needsRepair({ groups }: Placement, aims: Pick<PlacementTarget, 'nodes' | 'copies'>): boolean {
   const nodes = aims.nodes.filter(({ use }) => use !== 'lost');
   const alive = new Set(nodes.map(({ nodeId }) => nodeId));
-  const copies = possibleCopies({ nodes, copies: aims.copies });
+  const copies = possibleReplicas({ nodes, copies: aims.copies });
   return groups.some(({ replicas }) => replicas.filter((nodeId) => alive.has(nodeId)).length < copies);
 }
 
 /** How many copies there can be. A draining node counts, so that a drain never lowers the number. */
-export function possibleCopies({ nodes, copies }: Pick<PlacementAims, 'nodes' | 'copies'>): number {
+export function possibleReplicas({ nodes, copies }: Pick<PlacementTarget, 'nodes' | 'copies'>): number {
   return Math.min(copies, nodes.filter(({ use }) => use !== 'excluded').length);
 }

@@ -7,7 +7,7 @@
 
 import { type BlobHash, hashesEqual, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { refuseMoreCopies } from '../../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 
 export interface PlacementGroup {
@@ -26,7 +26,7 @@ export interface Placement {
 export const placementKey = 'cluster/placement';
 
 /** The index of the group that a blob belongs to. */
-export function groupOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): number {
+export function partitionOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): number {
   return ((hash[0]! << 8) | hash[1]!) >> (16 - bits);
 }
 
@@ -42,7 +42,7 @@ export function lastBefore({ bits }: Pick<Placement, 'bits'>, group: number): Bl
 
 /** The last hash of the group in which those behind `hash` begin; undefined for the last group. */
 export function endBehind(placement: Pick<Placement, 'bits'>, hash: BlobHash | undefined): BlobHash | undefined {
-  let next = hash === undefined ? 1 : groupOf(placement, hash) + 1;
+  let next = hash === undefined ? 1 : partitionOf(placement, hash) + 1;
   if (hash !== undefined && hashesEqual(hash, lastBefore(placement, next)!)) next++;
   return next < 2 ** placement.bits ? lastBefore(placement, next) : undefined;
 }
@@ -57,7 +57,7 @@ export function copiesNeeded(
   group: Pick<PlacementGroup, 'replicas'>,
   wanted: { readonly copiesMin?: number | undefined },
 ): number {
-  refuseMoreCopies(group.replicas.length, wanted);
+  refuseMoreReplicas(group.replicas.length, wanted);
   return Math.max(majority(group), wanted.copiesMin ?? 0);
 }
 

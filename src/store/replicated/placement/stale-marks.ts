@@ -21,7 +21,7 @@ export interface Missed {
   readonly group: number;
 }
 
-export interface BehindRowsDeps {
+export interface StaleMarksDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -32,7 +32,7 @@ export const behindPrefix = 'cluster/behind/';
 /** The value of a row that no fill knows of. */
 export const missedAgain: Uint8Array = new Uint8Array(0);
 
-export class BehindRows {
+export class StaleMarks {
   readonly #kv: Pick<KvStore, 'txn'>;
   readonly #map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
   readonly #clock: Pick<Clock, 'after'>;
@@ -41,7 +41,7 @@ export class BehindRows {
   #next: Promise<void> | undefined;
   #writing: Promise<void> = Promise.resolve();
 
-  constructor({ kv, map, clock }: BehindRowsDeps) {
+  constructor({ kv, map, clock }: StaleMarksDeps) {
     this.#kv = kv;
     this.#map = map;
     this.#clock = clock;
@@ -139,7 +139,7 @@ export function missedOfKey(key: Uint8Array): Missed | undefined {
 }
 
 /** How many groups lack copies, counted for each node that has yet to get them. Nodes that leave a group need none. */
-export function countBehind(rows: Pick<FollowedRows, 'get' | 'under'>): number {
+export function countStale(rows: Pick<FollowedRows, 'get' | 'under'>): number {
   const row = rows.get(placementKey);
   const groups = row === undefined ? [] : decodePlacement(row.value).groups;
   const isKept = ({ nodeId, group }: Missed) => {

@@ -47,7 +47,7 @@ export async function gatherCopies<T>(
     if (verdict === 'over') stopping.abort(notNeeded);
     if (verdict !== 'enough' || cancel !== undefined) return;
     // Whoever is slow without being broken gets as much time again as the others took.
-    const { least, most } = limits.copyPatienceMilliseconds;
+    const { least, most } = limits.replicaTimeoutMilliseconds;
     const patience = Math.min(Math.max(clock.monotonic() - began, least), most);
     // If this process was busy, the answers that have come meanwhile are read first.
     cancel = clock.after(patience, () => nextTurn(() => stopping.abort(tooSlow)));

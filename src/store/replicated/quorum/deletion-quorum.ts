@@ -4,7 +4,7 @@
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf, majority } from '../placement/placement.js';
+import { majority, partitionOf } from '../placement/placement.js';
 import { tooFew } from './write-outcome.js';
 
 type Quorum = Pick<ClusterMap, 'placement' | 'withOldBlobs'>;
@@ -14,7 +14,7 @@ export function canDelete(
   blob: BlobHash,
   takesPart: (nodeId: string) => boolean,
 ): boolean {
-  const group = placement.groups[groupOf(placement, blob)]!;
+  const group = placement.groups[partitionOf(placement, blob)]!;
   return group.replicas.filter(takesPart).length >= majority(group) && withOldBlobs.every(takesPart);
 }
 
@@ -24,7 +24,7 @@ export function refusalToDelete(
   blob: BlobHash,
   takesPart: (nodeId: string) => boolean,
 ): CairnError {
-  const group = placement.groups[groupOf(placement, blob)]!;
+  const group = placement.groups[partitionOf(placement, blob)]!;
   const count = group.replicas.filter(takesPart).length;
   if (count < majority(group)) return tooFew(count, group);
   const missing = withOldBlobs.filter((nodeId) => !takesPart(nodeId)).join(', ');

@@ -3,12 +3,12 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { groupAt, missedBy } from './replica-set.js';
 
 export interface NoteMissedDeps {
   readonly map: Pick<ClusterMap, 'placement'>;
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<StaleMarks, 'note'>;
 }
 
 export interface Written {

@@ -6,7 +6,7 @@ import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
+import { partitionOf } from '../placement/placement.js';
 import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from './await-quorum.js';
 import { isSilence, type NodeStores } from './node-stores.js';
 
@@ -40,7 +40,7 @@ export async function askAbout<T, Store = BlobStore>(
   const nodesOfGroup = new Map<number, readonly string[]>();
   const questions = new Map<string, number[]>();
   for (const [at, hash] of hashes.entries()) {
-    const group = groupOf(map.placement, hash);
+    const group = partitionOf(map.placement, hash);
     let names = nodesOfGroup.get(group);
     if (names === undefined) {
       names = nodesOf(group);

@@ -2,7 +2,7 @@
 
 import type { BlobHash } from '../../../base/digest.js';
 import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
-import { groupOf, majority, type PlacementGroup } from '../placement/placement.js';
+import { majority, type PlacementGroup, partitionOf } from '../placement/placement.js';
 import type { Missed } from '../placement/stale-marks.js';
 import type { Copies, Verdict } from './await-quorum.js';
 import type { NodeStores } from './node-stores.js';
@@ -22,7 +22,7 @@ export function groupAt(
   { placement }: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,
 ): { readonly index: number; readonly group: PlacementGroup } {
-  const index = groupOf(placement, hash);
+  const index = partitionOf(placement, hash);
   return { index, group: placement.groups[index]! };
 }
 
@@ -38,7 +38,7 @@ export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): strin
 }
 
 /** The fewest online, current replicas that any partition has. */
-export function currentCopiesMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isBehind'>): number {
+export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 'isBehind'>): number {
   const countIn = ({ replicas }: PlacementGroup, index: number) =>
     replicas.filter((nodeId) => map.isUp(nodeId) && !map.isBehind(nodeId, index)).length;
   return map.placement.groups.reduce((least, group, index) => Math.min(least, countIn(group, index)), Infinity);

@@ -4,12 +4,12 @@
 
 import type { BlobHash } from '../../../base/digest.js';
 import { majority, type PlacementGroup } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import type { NodeStores } from './node-stores.js';
 
 export interface ReplicaSurveyDeps {
   readonly nodes: Pick<NodeStores, 'ask'>;
-  readonly behind: Pick<BehindRows, 'staleSince'>;
+  readonly behind: Pick<StaleMarks, 'staleSince'>;
 }
 
 export interface ReplicaAnswer {

@@ -7,14 +7,14 @@
 // The rows are bounded by count, not by age, so no clock can expire them. They are in 256 shards, by the first byte of the hash, and each
 // shard keeps its newest rows. Explicit deletes are counted apart, so that evictions cannot push them out.
 
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, hashHex, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
+import { partitionOf } from '../placement/placement.js';
 import { isSilence } from './node-stores.js';
 
 /** `deleted` by a user, or `collected` by garbage collection or eviction. */
@@ -68,7 +68,7 @@ export class Tombstones {
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
     const { kv, map } = this.#deps;
     if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
-    const places = new Places(limits.tombstonesReadAtOnceCountMax);
+    const places = new Semaphore(limits.tombstoneReadsConcurrencyMax);
     const pages = await Promise.all(blobs.map((blob) => places.run(() => kv.range({ start: keyOf(blob) }))));
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
@@ -76,7 +76,7 @@ export class Tombstones {
   /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
     const { map } = this.#deps;
-    const group = groupOf(map.placement, blob);
+    const group = partitionOf(map.placement, blob);
     const { replicas, joining, leaving } = map.placement.groups[group]!;
     const isNeeded = [...replicas, ...joining, ...leaving].some((nodeId) => map.isBehind(nodeId, group));
     return limits.tombstonesPerShardCount[isNeeded && kind === 'deleted' ? 'whileStale' : 'usually'];

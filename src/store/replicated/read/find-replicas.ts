@@ -6,8 +6,8 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
-import { copiesNeeded, groupOf, type PlacementGroup } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import { copiesNeeded, type PlacementGroup, partitionOf } from '../placement/placement.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { noteMissed, type Written } from '../quorum/mark-stale.js';
 import { isSilence } from '../quorum/node-stores.js';
 import { type Answers, askAbout } from '../quorum/query-replicas.js';
@@ -24,7 +24,7 @@ import {
 import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.js';
 
 export interface FindCopiesDeps extends GroupNodesDeps {
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<StaleMarks, 'note'>;
   readonly clock: Clock;
 }
 
@@ -44,10 +44,10 @@ export async function findAnywhere(
   // Who is away may change meanwhile.
   const orders = new Map<number, ReadingOrder>();
   for (const hash of hashes) {
-    const group = groupOf(placement, hash);
+    const group = partitionOf(placement, hash);
     if (!orders.has(group)) orders.set(group, readingOrderOf(deps, group));
   }
-  const awayOf = (index: number) => orders.get(groupOf(placement, hashes[index]!))!.away;
+  const awayOf = (index: number) => orders.get(partitionOf(placement, hashes[index]!))!.away;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
   /** Indexes of the blobs that are not found yet, with the nodes that were asked and have not answered. */
   const left = new Map<number, readonly string[]>(hashes.map((_, index) => [index, []]));
@@ -180,5 +180,5 @@ export function refuseToGuess(map: HidingPlaces, hash: BlobHash, silent: readonl
 }
 
 export function canHideBlob(map: HidingPlaces, hash: BlobHash, silent: readonly string[]): boolean {
-  return canHide(map, groupOf(map.placement, hash), silent) && !hashesEqual(hash, emptyDigest.hash);
+  return canHide(map, partitionOf(map.placement, hash), silent) && !hashesEqual(hash, emptyDigest.hash);
 }

@@ -1,11 +1,11 @@
 // Keeps readers from seeing a deleted blob on a node that missed its deletion and has yet to catch up. Readers try current replicas
 // first, so a copy that they find on a stale node is rare, and worth a look at the metadata.
 
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
+import { partitionOf } from '../placement/placement.js';
 import { isSilence } from '../quorum/node-stores.js';
 import {
   askReplica,
@@ -28,7 +28,7 @@ interface FoundCopy {
 
 /** Whether the copy may have outlived the deletion of its blob. Asks no other node. */
 export function isStaleCopy({ map }: Pick<StaleCopiesDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
-  if (!map.isBehind(nodeId, groupOf(map.placement, hash))) return false;
+  if (!map.isBehind(nodeId, partitionOf(map.placement, hash))) return false;
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
@@ -41,7 +41,7 @@ export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHa
   const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ifSilent));
   const statesOf = new Map<number, Promise<ReplicaState[]>>();
   const check = async (hash: BlobHash) => {
-    const index = groupOf(placement, hash);
+    const index = partitionOf(placement, hash);
     const group = placement.groups[index]!;
     const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
     if (!statesOf.has(index)) statesOf.set(index, readStates(deps, index, asked));
@@ -50,7 +50,7 @@ export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHa
     const verdict = weighTombstone(group, answers.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
   };
-  const places = new Places(limits.copiesAtOnceCountMax);
+  const places = new Semaphore(limits.copiesConcurrencyMax);
   const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
   await Promise.all(doubtful.map((hash) => places.run(() => check(hash)).catch(ifSilent)));
   return deleted;

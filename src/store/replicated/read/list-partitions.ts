@@ -5,7 +5,7 @@ import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf, lastBefore } from '../placement/placement.js';
+import { lastBefore, partitionOf } from '../placement/placement.js';
 import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { canHide, type HidingPlaces } from '../quorum/replica-set.js';
 
@@ -18,7 +18,7 @@ export interface ListGroupsDeps {
 export async function listGroups(
   { map, nodes }: ListGroupsDeps,
   readers: (group: number) => readonly string[],
-  { after, limit, partsOnly, everywhere }: ListOptions,
+  { after, limit, collectableOnly, everywhere }: ListOptions,
 ): Promise<Digest[]> {
   const { placement } = map;
   const found: Digest[] = [];
@@ -29,17 +29,17 @@ export async function listGroups(
     // Nodes that are leaving may have blobs that no other has. One that was lost, and whose place another has taken, has none, unless it
     // brought them along. Who looks for parts that can go may find them another time.
     const mayHide = canHide(map, group, away) || away.some((nodeId) => map.withOldBlobs.includes(nodeId));
-    const isNeeded = (nodeId: string) => !away.includes(nodeId) || (mayHide && !partsOnly);
+    const isNeeded = (nodeId: string) => !away.includes(nodeId) || (mayHide && !collectableOnly);
     const more = everywhere ? readable.filter((nodeId) => map.isUp(nodeId)) : [];
     return { any: readable, all: leaving.filter(isNeeded), more };
   };
   let from = after;
-  for (let group = after === undefined ? 0 : groupOf(placement, after); found.length < limit; ) {
+  for (let group = after === undefined ? 0 : partitionOf(placement, after); found.length < limit; ) {
     if (group >= placement.groups.length) break;
     const named = listersOf(group);
     let end = group + 1;
     while (end < placement.groups.length && isSame(named, listersOf(end))) end++;
-    const options = { after: from, limit: limit - found.length, partsOnly };
+    const options = { after: from, limit: limit - found.length, collectableOnly };
     const lists = await listsOf(nodes, named, options);
     const last = end === placement.groups.length ? undefined : lastBefore(placement, end);
     found.push(...merged(lists, last).slice(0, options.limit));

@@ -3,7 +3,7 @@
 import type { BlobHash } from '../../../base/digest.js';
 import type { LocatedReplica } from '../../../cluster/cluster.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
+import { partitionOf } from '../placement/placement.js';
 import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
 
 export interface LocateReplicasDeps extends AskAboutDeps {
@@ -32,7 +32,7 @@ export async function locateReplicas(
     (store, some) => store.stat(some),
   );
   return answers.map(({ given, givers }, at) =>
-    namedIn(groupOf(placement, hashes[at]!)).map((named) => {
+    namedIn(partitionOf(placement, hashes[at]!)).map((named) => {
       const index = givers.indexOf(named.nodeId);
       return { ...named, isPresent: index < 0 ? undefined : given[index] !== undefined };
     }),

@@ -4,7 +4,7 @@ import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
 import type { Hedges } from '../quorum/hedges.js';
 import { isSilence } from '../quorum/node-stores.js';
@@ -14,7 +14,7 @@ import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.j
 import { ReplicatedHandle, type ReplicatedHandleDeps } from './replicated-handle.js';
 
 export interface OpenNearestDeps extends GroupNodesDeps, Pick<StaleCopiesDeps, 'tombstones'> {
-  readonly behind: Pick<BehindRows, 'note' | 'staleSince'>;
+  readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
 }

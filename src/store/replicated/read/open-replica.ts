@@ -6,11 +6,11 @@ import type { BlobHash } from '../../../base/digest.js';
 export interface OpenCopy {
   readonly handle: BlobHandle;
   /** The blob is only kept as a part of something else. */
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
 }
 
 /** Undefined when the store has no copy. The caller closes the handle. */
 export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
   const [[kept], handle] = await Promise.all([store.stat([hash], { kept: true }), store.open(hash)]);
-  return handle && { handle, part: kept === undefined ? true : undefined };
+  return handle && { handle, collectable: kept === undefined ? true : undefined };
 }

@@ -11,12 +11,12 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
-import type { GroupNotes } from '../key-records/partition-key-records.js';
+import type { PartitionKeyRecords } from '../key-records/partition-key-records.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { isCurrent, readStates } from '../quorum/replica-survey.js';
-import type { OwnStore, Recording } from '../replica/local-replica.js';
+import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import { compareGroup, type HeldBlob } from './compare-partition.js';
 import { type CopyBlobsDeps, copyBlobs } from './copy-blobs.js';
 import { findGone, type GoneBlobs, type GoneBlobsDeps } from './deleted-blobs.js';
@@ -36,9 +36,9 @@ export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes:
 export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, GoneBlobsDeps {
   readonly map: ClusterMap;
   readonly nodes: CopyBlobsDeps['nodes'];
-  readonly own: OwnStore;
-  readonly behind: Pick<BehindRows, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
-  readonly notes: Pick<GroupNotes, 'fill' | 'leave' | 'hasOwn'>;
+  readonly own: LocalReplica;
+  readonly behind: Pick<StaleMarks, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
+  readonly keyRecords: Pick<PartitionKeyRecords, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
   /** Whether this node may have blobs from before it was decided where they lie, of which no other has heard. */
@@ -49,7 +49,7 @@ export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, GoneBlobsDeps {
  * Tells from time to time how far it is. Returns the revision from which on the metadata say that the group is whole, or undefined when the
  * node has missed something meanwhile, and has to begin again. `unavailable` when a node that is needed does not answer.
  */
-export async function* fillGroup(
+export async function* backfillPartition(
   deps: MoveDeps,
   group: number,
   signal?: AbortSignal,
@@ -70,7 +70,7 @@ export async function* fillGroup(
     if (witnesses !== undefined && !(await readStates(deps, group, witnesses)).some(isCurrent))
       throw tooFewSources(group);
     const awaited = yield* fetchAndDelete(deps, group, { sources, recording, isPartial, isJoining }, signal);
-    await deps.notes.fill(group, sources, signal);
+    await deps.keyRecords.fill(group, sources, signal);
     if (awaited !== undefined) throw awaited;
   } finally {
     recording.stop();

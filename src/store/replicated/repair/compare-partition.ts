@@ -18,7 +18,7 @@ export async function* compareGroup(
   stores: ReadonlyMap<string, Pick<BlobStore, 'list'>>,
 ): AsyncGenerator<readonly HeldBlob[]> {
   const last = group + 1 < 2 ** placement.bits ? lastBefore(placement, group + 1) : undefined;
-  const limit = limits.comparedAtOnceCountMax;
+  const limit = limits.comparisonWindowCountMax;
   const isBehind = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
   for (let after = lastBefore(placement, group); ; ) {
     const lists = await Promise.all(

@@ -2,32 +2,32 @@
 
 import { allDone } from '../../../base/async/all-done.js';
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
-import type { Places } from '../../../base/async/semaphore.js';
+import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import type { NodeStores } from '../quorum/node-stores.js';
-import type { OwnStore, Recording } from '../replica/local-replica.js';
+import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import type { HeldBlob } from './compare-partition.js';
 
 export interface CopyBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
   readonly nodes: Pick<NodeStores, 'ask' | 'isResting'>;
-  readonly own: Pick<OwnStore, 'writeCopy' | 'writeCopies' | 'delete'>;
+  readonly own: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
   /** The bytes of small blobs that a node has, in order; undefined for those that it lacks. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
   /** Resolves when so many bytes more may be moved. */
   pace(bytes: number, signal: AbortSignal | undefined): Promise<void>;
   /** What all moves of this node share, so that there may be many of them. */
-  readonly places: Places;
+  readonly places: Semaphore;
 }
 
 /** Copies that are made together: one of a large blob, or some of small ones that are nearest on the same node. */
 interface Batch {
   readonly nodeId: string;
-  readonly part: true | undefined;
+  readonly collectable: true | undefined;
   readonly blobs: HeldBlob[];
   bytes: number;
 }
@@ -79,16 +79,16 @@ function batchesOf(
   for (const blob of blobs) {
     const { hash, size } = blob.digest;
     const [nodeId] = holdersOf(deps, blob);
-    const part = isPart(hash);
+    const collectable = isPart(hash);
     const isSmall = size <= limits.packedBlobBytesMax;
-    const name = `${part} ${nodeId}`;
+    const name = `${collectable} ${nodeId}`;
     const batch = isSmall ? open.get(name) : undefined;
     if (batch !== undefined && batch.bytes + size <= limits.copiedTogetherBytesMax) {
       batch.blobs.push(blob);
       batch.bytes += size;
       continue;
     }
-    const next = { nodeId: nodeId!, part, blobs: [blob], bytes: size };
+    const next = { nodeId: nodeId!, collectable, blobs: [blob], bytes: size };
     batches.push(next);
     if (isSmall) open.set(name, next);
   }
@@ -102,11 +102,11 @@ function holdersOf({ map, nodes }: CopyBlobsDeps, { holders }: HeldBlob): string
 }
 
 async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal | undefined): Promise<Digest[]> {
-  const { blobs, part } = batch;
+  const { blobs, collectable } = batch;
   const copied = blobs.length > 1 ? await copyTogether(deps, batch, signal) : [];
   for (const blob of blobs) {
     if (copied.includes(blob.digest)) continue;
-    if (await copyOne(deps, blob, part, signal)) copied.push(blob.digest);
+    if (await copyOne(deps, blob, collectable, signal)) copied.push(blob.digest);
   }
   return copied;
 }
@@ -114,7 +114,7 @@ async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal 
 /** Returns those that were copied. What has failed is tried one by one, also at other nodes. */
 async function copyTogether(
   { own, readMany }: CopyBlobsDeps,
-  { nodeId, part, blobs }: Batch,
+  { nodeId, collectable, blobs }: Batch,
   signal: AbortSignal | undefined,
 ): Promise<Digest[]> {
   const digests = blobs.map(({ digest }) => digest);
@@ -123,7 +123,7 @@ async function copyTogether(
     const bytes = read[at];
     return bytes === undefined ? [] : [{ digest, bytes }];
   });
-  const results = await own.writeCopies(found, { part, signal });
+  const results = await own.writeCopies(found, { collectable, signal });
   return found.flatMap(({ digest }, at) => (results[at] instanceof CairnError ? [] : [digest]));
 }
 
@@ -131,7 +131,7 @@ async function copyTogether(
 async function copyOne(
   deps: CopyBlobsDeps,
   blob: HeldBlob,
-  part: true | undefined,
+  collectable: true | undefined,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const { nodes, own } = deps;
@@ -143,7 +143,7 @@ async function copyOne(
       const handle = await nodes.ask(nodeId, (store) => store.open(digest.hash));
       if (handle === undefined) continue;
       try {
-        await own.writeCopy(blobPieces(handle), { expect: digest, part, signal });
+        await own.writeCopy(blobPieces(handle), { expect: digest, collectable, signal });
         return true;
       } finally {
         await handle.close();

@@ -11,10 +11,10 @@ import type { Random } from '../../../base/random.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { groupAt } from '../quorum/replica-set.js';
 import { findDeleted, type StaleCopiesDeps } from '../read/hide-deleted.js';
-import type { OwnStore } from '../replica/local-replica.js';
-import { type MendCopiesDeps, mendCopies } from './repair-blob.js';
+import type { LocalReplica } from '../replica/local-replica.js';
+import { type RepairBlobDeps, repairBlob } from './repair-blob.js';
 
-export interface DamagedCopies {
+export interface DamagedReplicas {
   readonly damagedCount: number;
   /** In order of hash. */
   listDamaged(options: ListOptions): Promise<Digest[]>;
@@ -22,9 +22,9 @@ export interface DamagedCopies {
 
 export interface DamageRepairDeps extends Pick<StaleCopiesDeps, 'nodes' | 'tombstones'> {
   readonly map: ClusterMap;
-  readonly behind: MendCopiesDeps['behind'] & StaleCopiesDeps['behind'];
-  readonly own: Pick<OwnStore, 'record' | 'drop'>;
-  readonly store: DamagedCopies;
+  readonly behind: RepairBlobDeps['behind'] & StaleCopiesDeps['behind'];
+  readonly own: Pick<LocalReplica, 'record' | 'drop'>;
+  readonly store: DamagedReplicas;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
   onFailed(error: unknown): void;
@@ -49,7 +49,7 @@ export async function repairDamage(deps: DamageRepairDeps, signal: AbortSignal):
 }
 
 async function repairAll(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
-  const limit = limits.comparedAtOnceCountMax;
+  const limit = limits.comparisonWindowCountMax;
   for (let after: BlobHash | undefined; ; ) {
     const damaged = await deps.store.listDamaged({ after, limit });
     for (const { hash } of damaged) await repairOne(deps, hash, signal);
@@ -63,7 +63,7 @@ async function repairOne(deps: DamageRepairDeps, hash: BlobHash, signal: AbortSi
   const recording = own.record(groupAt(map, hash).index);
   try {
     const isDeleted = map.recordsDeletions && (await findDeleted(deps, [hash])).size > 0;
-    const isWhole = !isDeleted && (await mendCopies(deps, hash, signal)).isWhole;
+    const isWhole = !isDeleted && (await repairBlob(deps, hash, signal)).isWhole;
     const { replicas, joining } = groupAt(map, hash).group;
     const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
     if (isDeleted || isHandedOff) await own.drop([hash], recording);

@@ -7,7 +7,7 @@
 // never gone: that node may have brought it along, and hands it off.
 
 import { allDone } from '../../../base/async/all-done.js';
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, formatHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -89,7 +89,7 @@ export async function findGone(
       found.underReplicated.set(key, lackers);
     }
   };
-  const places = new Places(limits.copiesAtOnceCountMax);
+  const places = new Semaphore(limits.copiesConcurrencyMax);
   await allDone<unknown[]>(hashes.map((hash) => places.run(() => decide(hash))));
   return found;
 }

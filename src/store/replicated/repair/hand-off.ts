@@ -24,7 +24,7 @@ export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortS
   if (others.length < majority({ replicas })) {
     throw new CairnError('unavailable', `too few nodes of group ${group} are up to leave it to them`);
   }
-  await deps.notes.leave(group, signal);
+  await deps.keyRecords.leave(group, signal);
   let progress = nothingMoved;
   for await (const window of compareGroup(placement, group, new Map([[self, own]]))) {
     refuseWhenCanceled(signal);

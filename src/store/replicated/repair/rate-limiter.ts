@@ -1,13 +1,13 @@
 // Limits what a rebalance moves to a number of bytes a second.
 
-import { Places } from '../../../base/async/semaphore.js';
+import { Semaphore } from '../../../base/async/semaphore.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 
-export class Pace {
+export class RateLimiter {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly #bytesPerSecond: () => number | undefined;
-  readonly #turns = new Places(1);
+  readonly #turns = new Semaphore(1);
   /** Bytes that were allowed and not paid for yet, as of `#countedAt`. */
   #debtBytes = 0;
   #countedAt = 0;
@@ -34,7 +34,7 @@ export class Pace {
         }
         await sleep(
           this.#clock,
-          Math.min(Math.ceil((1000 * this.#debtBytes) / rate), limits.paceCheckMilliseconds),
+          Math.min(Math.ceil((1000 * this.#debtBytes) / rate), limits.rateLimiterCheckMilliseconds),
           signal,
         );
       }

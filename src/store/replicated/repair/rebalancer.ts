@@ -11,11 +11,11 @@ import { limits } from '../../../base/limits.js';
 import { textKey } from '../../../meta/keys.js';
 import type { KvStore } from '../../../meta/kv.js';
 import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-reports.js';
-import { groupOf, lastBefore } from '../placement/placement.js';
-import { fillGroup, type MoveDeps } from './backfill.js';
+import { lastBefore, partitionOf } from '../placement/placement.js';
+import { backfillPartition, type MoveDeps } from './backfill.js';
 import { leaveGroup } from './hand-off.js';
 
-export interface MoverDeps extends MoveDeps {
+export interface RebalancerDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** Whether the store may lack changes although no row marks it as stale. Each partition is then compared once, as soon as possible. */
   readonly needsComparison?: boolean;
@@ -34,8 +34,8 @@ interface Move {
 /** What moves wait for after a failure: to try their own group again, or for this node to have room. */
 type Obstacle = number | 'room';
 
-export class Mover {
-  readonly #deps: MoverDeps;
+export class Rebalancer {
+  readonly #deps: RebalancerDeps;
   readonly #stopping = new AbortController();
   readonly #underWay = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   /** How often moves have failed for the same reason since one last succeeded. */
@@ -52,7 +52,7 @@ export class Mover {
   #stopFollowing = () => {};
   #checks: Promise<unknown> | undefined;
 
-  constructor(deps: MoverDeps) {
+  constructor(deps: RebalancerDeps) {
     this.#deps = deps;
     // Everything under way listens to this signal.
     setMaxListeners(0, this.#stopping.signal);
@@ -104,7 +104,7 @@ export class Mover {
   /** Joins may be throttled, so they have slots of their own, and a repair never waits for them. */
   #hasSlot({ kind }: Move): boolean {
     const rivals = [...this.#underWay.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
-    return rivals.length < limits.groupsMovedAtOnceCountMax;
+    return rivals.length < limits.partitionMovesConcurrencyMax;
   }
 
   /** If so, looks again when it is no longer. */
@@ -163,7 +163,7 @@ export class Mover {
     const failures = this.#failures.get(obstacle) ?? 0;
     this.#failures.set(obstacle, failures + 1);
     this.#resting.add(obstacle);
-    const range = obstacle === 'room' ? limits.roomRetryMilliseconds : limits.moveRetryMilliseconds;
+    const range = obstacle === 'room' ? limits.freeSpaceRetryMilliseconds : limits.moveRetryMilliseconds;
     clock.after(backoff(failures, range, random), () => {
       this.#resting.delete(obstacle);
       this.#look();
@@ -177,7 +177,7 @@ export class Mover {
     for (;;) {
       const { bits, groups } = map.placement;
       const areAllUp = groups[group]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await whole(fillGroup(this.#deps, group, signal));
+      const revision = await whole(backfillPartition(this.#deps, group, signal));
       if (areAllUp) this.#compared.add(`${bits}/${group}`);
       if (revision !== undefined) return revision;
       refuseWhenCanceled(signal);
@@ -194,13 +194,13 @@ export class Mover {
     return (await this.#deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
   }
 
-  /** Compares one group after the other, so that each has its turn in `groupCheckMilliseconds`. */
+  /** Compares one group after the other, so that each has its turn in `antiEntropyMilliseconds`. */
   async #checkRegularly(): Promise<void> {
     const { map, clock, onFailed } = this.#deps;
     const { signal } = this.#stopping;
     for (let turn = 1; ; turn++) {
-      const pause = limits.groupCheckMilliseconds / map.placement.groups.length;
-      await sleep(clock, Math.min(pause, limits.groupCheckPauseMillisecondsMax), signal);
+      const pause = limits.antiEntropyMilliseconds / map.placement.groups.length;
+      await sleep(clock, Math.min(pause, limits.antiEntropyPauseMillisecondsMax), signal);
       if (signal.aborted) return;
       const { groups } = map.placement;
       const group = turn % groups.length;
@@ -224,7 +224,7 @@ export class Mover {
       } catch (error) {
         if (!signal.aborted) onFailed(error);
       }
-      await sleep(clock, limits.strayLookMilliseconds, signal);
+      await sleep(clock, limits.strayScanMilliseconds, signal);
     }
   }
 
@@ -245,10 +245,10 @@ export class Mover {
   }
 
   async #hasSome(group: number): Promise<boolean> {
-    const { map, own, notes } = this.#deps;
+    const { map, own, keyRecords } = this.#deps;
     const [first] = await own.list({ after: lastBefore(map.placement, group), limit: 1 });
-    const isBlobThere = first !== undefined && groupOf(map.placement, first.hash) === group;
-    return isBlobThere || notes.hasOwn(group, this.#stopping.signal);
+    const isBlobThere = first !== undefined && partitionOf(map.placement, first.hash) === group;
+    return isBlobThere || keyRecords.hasOwn(group, this.#stopping.signal);
   }
 }
 

@@ -6,21 +6,21 @@ import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type ChunkCondition, isWholeIn } from '../../../cluster/recovery.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import { partitionOf } from '../placement/placement.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { openCopy } from '../read/open-replica.js';
 
-export interface MendCopiesDeps {
+export interface RepairBlobDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<StaleMarks, 'note'>;
 }
 
 /** A node that cannot be written to is noted as behind, and fetches the blob when it can. */
-export async function mendCopies(deps: MendCopiesDeps, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
+export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
   const { map, nodes, behind } = deps;
-  const group = groupOf(map.placement, hash);
+  const group = partitionOf(map.placement, hash);
   const { replicas, joining, leaving } = map.placement.groups[group]!;
   const whole: string[] = [];
   const standalone = new Set<string>();
@@ -52,7 +52,7 @@ export async function mendCopies(deps: MendCopiesDeps, hash: BlobHash, signal: A
 }
 
 async function copyTo(
-  { nodes }: MendCopiesDeps,
+  { nodes }: RepairBlobDeps,
   nodeId: string,
   source: string,
   hash: BlobHash,
@@ -61,9 +61,11 @@ async function copyTo(
   try {
     const copy = await nodes.ask(source, (store) => openCopy(store, hash));
     if (copy === undefined) return false;
-    const { handle, part } = copy;
+    const { handle, collectable } = copy;
     try {
-      await nodes.ask(nodeId, (store) => store.write(blobPieces(handle), { expect: handle.digest, part, signal }));
+      await nodes.ask(nodeId, (store) =>
+        store.write(blobPieces(handle), { expect: handle.digest, collectable, signal }),
+      );
     } finally {
       await handle.close();
     }

@@ -34,7 +34,7 @@ interface RebalanceRow {
 
 const rebalanceKey = 'cluster/rebalance';
 
-export class RebalancingCopies implements Rebalancing {
+export class ReplicaRebalancing implements Rebalancing {
   readonly #deps: RebalancingCopiesDeps;
 
   constructor(deps: RebalancingCopiesDeps) {

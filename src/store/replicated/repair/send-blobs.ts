@@ -2,7 +2,7 @@
 
 import { allDone } from '../../../base/async/all-done.js';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
-import type { Places } from '../../../base/async/semaphore.js';
+import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -14,7 +14,7 @@ export interface SendBlobsDeps {
   /** The store of the whole cluster. */
   readonly replicated: Pick<BlobStore, 'write'>;
   /** As `CopyBlobsParts.places`. */
-  readonly places: Places;
+  readonly places: Semaphore;
 }
 
 /** Resolves when a majority of each blob's replicas has it, or when it is here no more. */
@@ -44,9 +44,9 @@ async function sendBlob(
 ): Promise<void> {
   const copy = await openCopy(own, hash);
   if (copy === undefined) return;
-  const { handle, part } = copy;
+  const { handle, collectable } = copy;
   try {
-    await replicated.write(blobPieces(handle), { expect: handle.digest, part, signal });
+    await replicated.write(blobPieces(handle), { expect: handle.digest, collectable, signal });
   } finally {
     await handle.close();
   }

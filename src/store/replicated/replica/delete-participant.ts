@@ -3,7 +3,7 @@
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
 
-export interface SweptNode {
+export interface DeleteParticipant {
   /** Has blobs count as missing for whoever would rely on them, until `endSweep`. Returns those that have to stay. */
   condemn(sweep: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
   /** Those of the blobs that clients of this node hold, or that work under way on it needs. */

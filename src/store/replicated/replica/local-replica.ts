@@ -21,11 +21,11 @@ import { CairnError } from '../../../base/errors.js';
 import { ForwardingStore } from '../../../base/forwarding-store.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupOf } from '../placement/placement.js';
+import { partitionOf } from '../placement/placement.js';
 import { writeAdmitted } from '../quorum/deferred-blobs.js';
 import { ChangesUnderWay } from '../quorum/in-flight-changes.js';
-import type { SweptBlobs, SweptNode } from './delete-participant.js';
-import { CondemnedBlobs, type CondemnedBlobsOptions } from './pending-deletes.js';
+import type { DeleteParticipant, SweptBlobs } from './delete-participant.js';
+import { type CondemnedBlobsOptions, PendingDeletes } from './pending-deletes.js';
 
 /** What has happened to the blobs of a group since the recording began, by `hashKey`. */
 export interface Recording {
@@ -40,20 +40,20 @@ interface OpenRecording {
   readonly deleted: Set<string>;
 }
 
-export interface OwnStoreDeps {
+export interface LocalReplicaDeps {
   readonly store: BlobStore;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
   /** See `CondemnedBlobsOptions`. */
-  readonly onSweepLost: CondemnedBlobsOptions['onLost'];
+  readonly onDeleteLost: CondemnedBlobsOptions['onLost'];
   /** Undefined where blobs stay until they are deleted. */
-  readonly promises?: KeptPromises | undefined;
+  readonly leases?: StoredLeases | undefined;
   /** See `CondemnedBlobsOptions`. */
-  readonly sweepsCount?: CondemnedBlobsOptions['count'];
+  readonly pendingDeletesCount?: CondemnedBlobsOptions['count'];
 }
 
 /** What a cache has promised to those who rely on its blobs. */
-export interface KeptPromises {
+export interface StoredLeases {
   give(hashes: readonly BlobHash[]): void;
   /** Seconds since the last promise of the blob has ended; below 0 while it runs. */
   secondsSince(hash: BlobHash): number;
@@ -72,21 +72,21 @@ interface Deletion {
   readonly ended: Promise<void>;
 }
 
-export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condemn' | 'endSweep'> {
-  readonly #map: OwnStoreDeps['map'];
+export class LocalReplica extends ForwardingStore implements Pick<DeleteParticipant, 'condemn' | 'endSweep'> {
+  readonly #map: LocalReplicaDeps['map'];
   readonly #clock: Pick<Clock, 'after'>;
   readonly #recordings = new Set<OpenRecording>();
   readonly #writes = new ChangesUnderWay();
   /** Who writes one of their blobs waits for them. */
   readonly #deletions = new Set<Deletion>();
-  readonly #condemned: CondemnedBlobs;
-  readonly #promises: KeptPromises | undefined;
+  readonly #condemned: PendingDeletes;
+  readonly #leases: StoredLeases | undefined;
   #changesCount = 0;
 
-  constructor({ store, map, clock, onSweepLost, promises, sweepsCount }: OwnStoreDeps) {
+  constructor({ store, map, clock, onDeleteLost, leases, pendingDeletesCount }: LocalReplicaDeps) {
     super(store);
-    this.#promises = promises;
-    this.#condemned = new CondemnedBlobs({ clock, onLost: onSweepLost, count: sweepsCount });
+    this.#leases = leases;
+    this.#condemned = new PendingDeletes({ clock, onLost: onDeleteLost, count: pendingDeletesCount });
     this.#map = map;
     this.#clock = clock;
   }
@@ -104,12 +104,12 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
 
   /** Whether something of the group is being written that was announced. */
   isWritten(group: number): boolean {
-    return this.#writes.blobs.some((blob) => groupOf(this.#map.placement, blob) === group);
+    return this.#writes.blobs.some((blob) => partitionOf(this.#map.placement, blob) === group);
   }
 
   /** Resolves when such writes have ended that are under way. */
   async writesSettled(group: number): Promise<void> {
-    await this.#writes.settled((blob) => groupOf(this.#map.placement, blob) === group);
+    await this.#writes.settled((blob) => partitionOf(this.#map.placement, blob) === group);
   }
 
   /** Stores a blob that another node has, in silence. */
@@ -170,7 +170,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
       if (written.has(hashKey(blob)) || this.#condemned.has(blob)) return true;
       if (cause === 'unneeded') return kept[at] !== undefined;
       const isPart = stats[at] !== undefined && kept[at] === undefined;
-      return isPart || this.#promises === undefined || this.#promises.secondsSince(blob) < cause.unusedSeconds;
+      return isPart || this.#leases === undefined || this.#leases.secondsSince(blob) < cause.unusedSeconds;
     });
     const going = blobs.filter((blob) => !staying.includes(blob));
     if (going.length > 0) this.#condemned.condemn(sweep, going);
@@ -182,10 +182,10 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
     const cause = this.#condemned.causeOf(sweep);
     const written = cause === 'ordered' ? new Set() : this.#writtenNow();
     const going = this.#condemned.left(sweep, unneeded).filter((blob) => !written.has(hashKey(blob)));
-    const partsOnly = cause === 'unneeded' || undefined;
+    const collectableOnly = cause === 'unneeded' || undefined;
     try {
       const wasThere =
-        going.length === 0 ? [] : await this.#whileWritersWait(going, () => this.delete(going, { partsOnly }));
+        going.length === 0 ? [] : await this.#whileWritersWait(going, () => this.delete(going, { collectableOnly }));
       return {
         deleted: going.filter((_, at) => wasThere[at]),
         spared: unneeded.filter((blob) => !going.includes(blob)),
@@ -201,7 +201,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
 
   override async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     // A promise comes before the look, so that who deletes sees either that, or that nobody was told of the blob.
-    if (options?.reliedOn) this.#promises?.give(hashes);
+    if (options?.reliedOn) this.#leases?.give(hashes);
     if (!options?.held && !options?.reliedOn) return super.stat(hashes, options);
     await this.#condemned.decided(hashes);
     const stats = await super.stat(hashes, options);
@@ -261,7 +261,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
   #note(hashes: readonly BlobHash[], what: 'written' | 'deleted', opposite: 'written' | 'deleted'): void {
     if (this.#recordings.size === 0) return;
     for (const hash of hashes) {
-      const group = groupOf(this.#map.placement, hash);
+      const group = partitionOf(this.#map.placement, hash);
       for (const recording of this.#recordings) {
         if (recording.group !== group) continue;
         recording[what].add(hashKey(hash));
@@ -272,7 +272,7 @@ export class OwnStore extends ForwardingStore implements Pick<SweptNode, 'condem
 
   #keeps(hash: BlobHash): boolean {
     const { self, placement } = this.#map;
-    const { replicas, joining } = placement.groups[groupOf(placement, hash)]!;
+    const { replicas, joining } = placement.groups[partitionOf(placement, hash)]!;
     return replicas.includes(self) || joining.includes(self);
   }
 

@@ -23,7 +23,7 @@ export interface CondemnedBlobsOptions {
   readonly count?: Int32Array | undefined;
 }
 
-export class CondemnedBlobs {
+export class PendingDeletes {
   readonly #options: CondemnedBlobsOptions;
   readonly #sweeps = new Map<string, Sweep>();
 
@@ -32,7 +32,7 @@ export class CondemnedBlobs {
   }
 
   get isFull(): boolean {
-    return this.#sweeps.size >= limits.sweepsAtOnceCountMax;
+    return this.#sweeps.size >= limits.pendingDeletesCountMax;
   }
 
   has(blob: BlobHash): boolean {
@@ -66,7 +66,7 @@ export class CondemnedBlobs {
     const { clock, onLost } = this.#options;
     const { signal } = sweep.ending;
     for (;;) {
-      await sleep(clock, limits.condemnedMilliseconds, signal);
+      await sleep(clock, limits.pendingDeleteMilliseconds, signal);
       if (signal.aborted) return;
       const isNoted = await onLost([...sweep.blobs.values()]).then(
         () => true,
@@ -101,7 +101,7 @@ export class CondemnedBlobs {
   async decided(asked: readonly BlobHash[]): Promise<void> {
     for (const { blobs, ending } of [...this.#sweeps.values()]) {
       if (!asked.some((blob) => blobs.has(hashKey(blob)))) continue;
-      await sleep(this.#options.clock, limits.condemnedPatienceMilliseconds, ending.signal);
+      await sleep(this.#options.clock, limits.pendingDeleteWaitMilliseconds, ending.signal);
     }
   }
 }

@@ -2,7 +2,7 @@
 // since a call costs more than a small blob. Each writer waits for its own nodes alone: one that hangs holds up only those who need it.
 
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
-import { GatheredWrites } from '../../../base/batched-writes.js';
+import { BatchedWrites } from '../../../base/batched-writes.js';
 import type { NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import { nextTurn } from '../../../base/clock.js';
 import type { CairnError } from '../../../base/errors.js';
@@ -13,8 +13,8 @@ export class NodeWrites {
   readonly #self: string;
   readonly #nodes: Pick<NodeStores, 'ask'>;
   /** By the names of the nodes, for parts and for what is kept for its own sake. */
-  readonly #parts = new Map<string, GatheredWrites>();
-  readonly #others = new Map<string, GatheredWrites>();
+  readonly #parts = new Map<string, BatchedWrites>();
+  readonly #others = new Map<string, BatchedWrites>();
   /** Sends what has been gathered. */
   #due: (() => void)[] = [];
 
@@ -27,10 +27,10 @@ export class NodeWrites {
   async writeMany(
     nodeId: string,
     blobs: readonly NamedBlob[],
-    { part, signal }: Pick<WriteManyOptions, 'part' | 'signal'>,
+    { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
     refuseWhenCanceled(signal);
-    const write = () => this.#write(nodeId, blobs, { part, signal });
+    const write = () => this.#write(nodeId, blobs, { collectable, signal });
     // This node's own store reads the bytes until it is done. Others refuse what their senders have changed since.
     if (nodeId === this.#self) return write();
     return this.#nodes.ask(nodeId, () => unlessCanceled(write(), signal), signal);
@@ -39,23 +39,23 @@ export class NodeWrites {
   async #write(
     nodeId: string,
     blobs: readonly NamedBlob[],
-    { part, signal }: Pick<WriteManyOptions, 'part' | 'signal'>,
+    { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
-    const answers = await this.#gathered(nodeId, part).writeMany(blobs, signal);
+    const answers = await this.#gathered(nodeId, collectable).writeMany(blobs, signal);
     const putOff = answers.flatMap((answer, at) => (isPutOff(answer) ? [at] : []));
     if (putOff.length === 0) return answers;
     const some = putOff.map((at) => blobs[at]!);
-    const late = await this.#nodes.ask(nodeId, (store) => store.writeMany(some, { part, signal }));
+    const late = await this.#nodes.ask(nodeId, (store) => store.writeMany(some, { collectable, signal }));
     for (const [i, at] of putOff.entries()) answers[at] = late[i]!;
     return answers;
   }
 
-  #gathered(nodeId: string, part: true | undefined): GatheredWrites {
-    const byNode = part ? this.#parts : this.#others;
+  #gathered(nodeId: string, collectable: true | undefined): BatchedWrites {
+    const byNode = collectable ? this.#parts : this.#others;
     let gathered = byNode.get(nodeId);
     if (gathered === undefined) {
-      gathered = new GatheredWrites(
-        (blobs, signal) => this.#nodes.ask(nodeId, (store) => store.writeMany(blobs, { part, signal })),
+      gathered = new BatchedWrites(
+        (blobs, signal) => this.#nodes.ask(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
         (send) => this.#sendLater(send),
       );
       byNode.set(nodeId, gathered);

@@ -9,7 +9,7 @@ import { toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
 import { limits } from '../../../base/limits.js';
-import { refuseMoreCopies } from '../../../base/replicas-min.js';
+import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { groupAt } from '../quorum/replica-set.js';
@@ -39,7 +39,7 @@ export async function writeBlob(
 }
 
 async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
-  const { expect, part } = options;
+  const { expect, collectable } = options;
   const digest = digestBlob(bytes);
   checkExpected(expect, digest);
   const { map, nodes } = deps;
@@ -54,16 +54,16 @@ async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: Wri
     deps,
     digest.hash,
     options,
-    () => (store, stopped) => store.write(bytes, { expect: digest, part, signal: stopped }),
+    () => (store, stopped) => store.write(bytes, { expect: digest, collectable, signal: stopped }),
   );
 }
 
 async function findPresent(
   deps: WriteCopiesDeps,
   expect: ExpectedBlob,
-  { part, copiesMin }: WriteOptions,
+  { collectable, copiesMin }: WriteOptions,
 ): Promise<WriteResult | undefined> {
-  const reliance: StatOptions = part ? { held: true, copiesMin } : { kept: true, copiesMin };
+  const reliance: StatOptions = collectable ? { held: true, copiesMin } : { kept: true, copiesMin };
   const [present] = await findOnMost(deps, [expect.hash], reliance).catch(() => []);
   if (present === undefined) return undefined;
   const digest = toDigest(expect.hash, present.size);
@@ -76,7 +76,7 @@ async function writeStream(
   source: AsyncIterable<Uint8Array>,
   options: WriteOptions,
 ): Promise<WriteResult> {
-  const { expect, part } = options;
+  const { expect, collectable } = options;
   const { hash } = expect!;
   const shared = new SharedSource(source, deps.clock);
   try {
@@ -85,7 +85,7 @@ async function writeStream(
       return async (store, stopped, nodeId) => {
         const { pieces, left, leave } = readers.get(nodeId)!;
         try {
-          return await store.write(pieces, { expect, part, signal: AbortSignal.any([stopped, left]) });
+          return await store.write(pieces, { expect, collectable, signal: AbortSignal.any([stopped, left]) });
         } catch (error) {
           // A node that hangs is left alone for a while.
           if (left.aborted) throw left.reason;
@@ -111,15 +111,15 @@ async function writeStream(
 async function writeUnnamed(deps: WriteCopiesDeps, source: LongStream, options: WriteOptions): Promise<WriteResult> {
   const { map, nodes } = deps;
   refuseWhenCutOff(map);
-  const keepersCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
-  refuseMoreCopies(keepersCount, options);
-  const { expect, size, part, signal } = options;
+  const replicasCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
+  refuseMoreReplicas(replicasCount, options);
+  const { expect, size, collectable, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot take a stream in for another.
   const standIn = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
   let holder = (isShort ? standIn() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
-    nodes.ask(holder, (store) => store.write(stream, { expect, part, signal }));
+    nodes.ask(holder, (store) => store.write(stream, { expect, collectable, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
     const other = stream && standIn();
@@ -141,7 +141,7 @@ function nearestWriter({ map, nodes }: WriteCopiesDeps): string | undefined {
 export async function spreadBlob(
   deps: WriteCopiesDeps,
   written: WriteResult,
-  options: Pick<WriteOptions, 'part' | 'copiesMin' | 'signal'>,
+  options: Pick<WriteOptions, 'collectable' | 'copiesMin' | 'signal'>,
   holder = deps.map.self,
 ): Promise<WriteResult> {
   const { map, nodes } = deps;
@@ -157,7 +157,7 @@ export async function spreadBlob(
   const copy: WriteCopy = async (store, stopped, nodeId) => {
     const isHere = nodeId === holder && (await store.stat([digest.hash]))[0] !== undefined;
     if (isHere) return written;
-    return store.write(blobPieces(handle), { expect: digest, part: options.part, signal: stopped });
+    return store.write(blobPieces(handle), { expect: digest, collectable: options.collectable, signal: stopped });
   };
   const answer = await writeCopies(deps, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until others have it, this may be its only copy.

@@ -10,7 +10,7 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { copiesNeeded, majority } from '../placement/placement.js';
-import type { BehindRows } from '../placement/stale-marks.js';
+import type { StaleMarks } from '../placement/stale-marks.js';
 import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
 import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
 import { noteMissed } from '../quorum/mark-stale.js';
@@ -20,7 +20,7 @@ import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum
 import type { NodeWrites } from './node-writes.js';
 
 export interface WriteCopiesDeps extends GroupNodesDeps {
-  readonly behind: Pick<BehindRows, 'note'>;
+  readonly behind: Pick<StaleMarks, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   readonly clock: Clock;
   readonly changes: ChangesUnderWay;
@@ -32,7 +32,7 @@ export interface WriteCopiesDeps extends GroupNodesDeps {
 /** Writes one copy. */
 export type WriteCopy = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
-export interface WriteCopiesOptions extends Pick<WriteOptions, 'part' | 'signal' | 'copiesMin'> {
+export interface WriteCopiesOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
   /** The source can be read once, so that a failure is final. */
   readonly isLast?: boolean;
 }
@@ -87,7 +87,7 @@ async function writeToAll(
 function copyFrom(
   { nodes }: WriteCopiesDeps,
   done: ReadonlyMap<string, WriteResult>,
-  { part }: WriteCopiesOptions,
+  { collectable }: WriteCopiesOptions,
 ): WriteCopy {
   const [[holder, { digest }]] = [...done] as [[string, WriteResult]];
   return async (store, stopped, nodeId) => {
@@ -95,7 +95,7 @@ function copyFrom(
     if (written !== undefined && (await store.stat([digest.hash]))[0] !== undefined) return written;
     const handle = await nodes.ask(holder, (theirs) => theirs.open(digest.hash));
     if (handle === undefined) throw new CairnError('conflict', 'the blob was deleted while it was being copied');
-    const copied = store.write(blobPieces(handle), { expect: digest, part, signal: stopped });
+    const copied = store.write(blobPieces(handle), { expect: digest, collectable, signal: stopped });
     return copied.finally(() => handle.close());
   };
 }
@@ -116,7 +116,7 @@ async function writeManyToAll(
   options: WriteManyOptions,
   isLast: boolean,
 ): Promise<(WriteResult | CairnError)[]> {
-  const { part, signal } = options;
+  const { collectable, signal } = options;
   if (signal?.aborted) return blobs.map(() => failureOf(new Map(), signal));
   const { map, writes, clock } = deps;
   const { placementRevision } = map;
@@ -143,7 +143,7 @@ async function writeManyToAll(
     const some = batch.map((index) => blobs[index]!);
     const run = async (stopped: AbortSignal) => {
       try {
-        const answers = await writes.writeMany(nodeId, some, { part, signal: stopped });
+        const answers = await writes.writeMany(nodeId, some, { collectable, signal: stopped });
         for (const [at, answer] of answers.entries()) {
           const { done, failed } = results[batch[at]!]!;
           if (answer instanceof CairnError) failed.set(nodeId, answer);

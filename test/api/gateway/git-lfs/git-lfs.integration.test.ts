@@ -95,7 +95,7 @@ it('serves an object whose alias was lost', () =>
     const object = randomBytes(100);
     await withServer({ data }, async ({ send }) => void (await send('PUT', objectPath(object), object)));
     const store = await openStoreIn(data);
-    expect(await store.notes.delete([parseHash(oidOf(object))])).toEqual([true]);
+    expect(await store.keyRecords.delete([parseHash(oidOf(object))])).toEqual([true]);
     await store.close();
     await withServer({ data }, async ({ send }) => expect(await send('GET', objectPath(object))).toBe(200));
   }));
@@ -105,7 +105,7 @@ it('keeps what 0.2.0 stored under a SHA-256 until the operator allows its evicti
     const [old, entry] = [randomBytes(100_000), randomBytes(100_000)];
     const store = await openStoreIn(data);
     const { digest } = await store.write(old);
-    await store.notes.write([{ key: parseHash(oidOf(old)), bytes: encodeTarget(digest) }]);
+    await store.keyRecords.write([{ key: parseHash(oidOf(old)), bytes: encodeTarget(digest) }]);
     await store.close();
     await withServer({ data, cache }, async ({ client, send, has, fillUntilEvicted }) => {
       await send('PUT', '/cache/ci/entry', entry);

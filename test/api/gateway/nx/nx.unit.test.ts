@@ -11,7 +11,7 @@ it.each(['no_space', 'not_found'] satisfies ErrorCode[])(
   'a result that cannot be stored is refused: %s',
   async (code) => {
     const failing = {
-      notes: {
+      keyRecords: {
         read: async () => {
           throw new CairnError(code, 'whatever');
         },
@@ -26,7 +26,7 @@ it.each([
   { name: 'condition', error: new CairnError('failed_precondition', 'another tag') },
   { name: 'range', error: new Refusal(new CairnError('out_of_range', 'beyond the end'), {}) },
 ])('does not take a failed $name for a fault of the server', async ({ error }) => {
-  const { methods } = nxRoutes({ notes: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
+  const { methods } = nxRoutes({ keyRecords: { read: () => Promise.reject(error) } } as unknown as GatewayDeps)[0]!;
   const exchange = {} as Exchange;
   await expect(methods.PUT!.handle(exchange, '123')).rejects.toBeInstanceOf(Refusal);
   expect(exchange.fault).toBeUndefined();

@@ -22,11 +22,11 @@ const actionOf = (step: number) => ({ actionDigest: toMessage(sha256Digest(Buffe
 
 it('forgets the oldest results without a pause, and keeps all outputs of those that it tells', () =>
   withCache({ bytesMax: 2 * 2 ** 20 }, async ({ store, local, failures, pass }) => {
-    const { notes } = local;
+    const { keyRecords } = local;
     const deps: Omit<GatewayDeps, 'lfsObjects'> = {
-      ...{ blobs: store, notes, sha256: new Sha256Store({ store, notes, durability: 'disk' }) },
+      ...{ blobs: store, keyRecords, sha256: new Sha256Store({ store, keyRecords, durability: 'disk' }) },
       references: new References({
-        ...{ notes, store, retention: store, isShared: () => false, clock: { now: () => 1 } },
+        ...{ keyRecords, store, retention: store, isShared: () => false, clock: { now: () => 1 } },
       }),
       ...{ random: systemRandom, isEncrypted: false, countLookup() {} },
     };

@@ -240,7 +240,7 @@ function remoteExecutionTests(lane: boolean): void {
     const digest = digestOf(new Uint8Array(0));
     const files = Array.from({ length: 45_000 }, () => ({ digest: { ...digest, sizeBytes: 1n << 30n } }));
     const directory = toBinary(DirectorySchema, create(DirectorySchema, { files }));
-    expect(directory.length).toBeGreaterThan(limits.answerBytesMax);
+    expect(directory.length).toBeGreaterThan(limits.responseBytesMax);
     await write(directory, { pieceBytes: 1 << 20 });
     const counts: number[] = [];
     for await (const { directories } of storage.getTree({ rootDigest: digestOf(directory) })) {

@@ -76,6 +76,6 @@ describe('listDirectory', () => {
     const long = Array.from({ length: 1000 }, (_, i) => link(`${i}`, 'x'.repeat(4000)));
     const cut = await listDirectory((await readerOf(long)).reader, '');
     expect(cut.goesOn).toBe(true);
-    expect(JSON.stringify(cut).length).toBeLessThan(limits.answerBytesMax);
+    expect(JSON.stringify(cut).length).toBeLessThan(limits.responseBytesMax);
   });
 });

@@ -43,7 +43,7 @@ describe('a body of envelopes', () => {
       const { messages, charged } = await read(randomSplit(random, Buffer.concat(envelopes), pieceBytesMax), stream);
       expect(messages).toEqual(envelopes);
       const longest = Math.max(0, ...envelopes.map(({ length }) => length - 5));
-      expect(charged).toEqual({ now: 0, most: longest > limits.laneHeldBytesMax ? longest : 0 });
+      expect(charged).toEqual({ now: 0, most: longest > limits.fastPathHeldBytesMax ? longest : 0 });
     }
   });
 

@@ -22,8 +22,8 @@ it('reads and answers a long batch in steps', async () => {
   let pauses = 0;
   const pause = async () => void pauses++;
   const message = toBinary(BatchWriteRequestSchema, create(BatchWriteRequestSchema, { items }));
-  const { blobs, part } = (await decodeBatchWrite(message, pause))!;
-  expect(part).toBeUndefined();
+  const { blobs, collectable } = (await decodeBatchWrite(message, pause))!;
+  expect(collectable).toBeUndefined();
   expect(pauses).toBe(2);
   expect(blobs.map(({ digest, bytes }) => [digest.size, hex(digest.hash), hex(bytes)])).toEqual(
     items.map(({ digest, data }) => [data.length, hex(digest.blake3), hex(data)]),

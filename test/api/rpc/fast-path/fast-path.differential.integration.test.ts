@@ -79,7 +79,7 @@ async function startSide(withLane: boolean, kind: 'optional' | 'required' | 'acc
       success: [{ kind: 'put', key: textKey(key), value: new Uint8Array(key === 'file/large' ? 300_000 : 3) }],
     });
   }
-  const server = await startRpcServer({ withLane, transportTokens, store, kv, gate: test.accounts.gate });
+  const server = await startRpcServer({ withLane, transportTokens, store, kv, authorizer: test.accounts.authorizer });
   // With the default of 10 MB a session that holds unsent uploads refuses the headers of early answers.
   const session = connect(server.baseUrl, { maxSessionMemory: 1024 });
   const spentToken = server.deps.tokens.issue();

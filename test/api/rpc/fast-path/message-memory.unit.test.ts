@@ -4,23 +4,27 @@ import { describe, expect, it } from 'vitest';
 import { MessageMemory } from '../../../../src/api/rpc/fast-path/message-memory.js';
 import { limits } from '../../../../src/base/limits.js';
 
-const { laneSpareBytesMin, laneSpareBytesMax, laneSparesBytesMax } = limits;
+const { fastPathPooledBufferBytesMin, fastPathPooledBufferBytesMax, fastPathPoolBytesMax } = limits;
 const runOf = (length: number, byte: number) => new Uint8Array(length).fill(byte);
 
 describe('MessageMemory', () => {
-  it.each([0, 2, laneSpareBytesMin - 1, laneSpareBytesMin, laneSpareBytesMax, laneSpareBytesMax + 1])(
-    'puts %i bytes together',
-    (length) => {
-      const half = Math.floor(length / 2);
-      const message = new MessageMemory().join([runOf(half, 1), runOf(length - half, 2)]);
-      expect(message.length).toBe(length);
-      expect(message.every((byte, at) => byte === (at < half ? 1 : 2))).toBe(true);
-    },
-  );
+  it.each([
+    0,
+    2,
+    fastPathPooledBufferBytesMin - 1,
+    fastPathPooledBufferBytesMin,
+    fastPathPooledBufferBytesMax,
+    fastPathPooledBufferBytesMax + 1,
+  ])('puts %i bytes together', (length) => {
+    const half = Math.floor(length / 2);
+    const message = new MessageMemory().join([runOf(half, 1), runOf(length - half, 2)]);
+    expect(message.length).toBe(length);
+    expect(message.every((byte, at) => byte === (at < half ? 1 : 2))).toBe(true);
+  });
 
   it('uses memory again that was released, and no other', () => {
     const memory = new MessageMemory();
-    const large = () => memory.join([runOf(laneSpareBytesMin, 1)]);
+    const large = () => memory.join([runOf(fastPathPooledBufferBytesMin, 1)]);
     const [first, second] = [large(), large()];
     expect(second.buffer).not.toBe(first.buffer);
     memory.release(first);
@@ -42,10 +46,10 @@ describe('MessageMemory', () => {
 
   it('keeps only so much, and of that what came last', () => {
     const memory = new MessageMemory();
-    const kept = laneSparesBytesMax / laneSpareBytesMax;
-    const messages = Array.from({ length: kept + 2 }, () => memory.join([runOf(laneSpareBytesMax, 1)]));
+    const kept = fastPathPoolBytesMax / fastPathPooledBufferBytesMax;
+    const messages = Array.from({ length: kept + 2 }, () => memory.join([runOf(fastPathPooledBufferBytesMax, 1)]));
     for (const message of messages) memory.release(message);
-    const again = new Set(messages.map(() => memory.join([runOf(laneSpareBytesMax, 1)]).buffer));
+    const again = new Set(messages.map(() => memory.join([runOf(fastPathPooledBufferBytesMax, 1)]).buffer));
     expect(messages.map(({ buffer }) => again.has(buffer))).toEqual(messages.map((_, index) => index >= 2));
   });
 });

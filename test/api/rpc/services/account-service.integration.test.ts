@@ -28,7 +28,7 @@ async function* questions(digest: TestBlob['message']) {
 async function serveAccounts(withLane: boolean) {
   const test = await testAccounts({ registrationRole: 'reader' });
   const { accounts, signIn, clock } = test;
-  const server = await startRpcServer({ withLane, gate: accounts.gate, accounts: { accounts, signIn } });
+  const server = await startRpcServer({ withLane, authorizer: accounts.authorizer, accounts: { accounts, signIn } });
   return { test, server, clock };
 }
 

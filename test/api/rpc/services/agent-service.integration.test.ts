@@ -11,7 +11,7 @@ import { AgentClient } from '../../../../src/client/services/agent-client.js';
 import { AgentService } from '../../../../src/gen/cairn/v1/agent_service_pb.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import type { LocalStore } from '../../../../src/store/cas/local-store.js';
-import type { NodeNotes } from '../../../../src/store/replicated/key-records/node-key-records.js';
+import type { NodeKeyRecords } from '../../../../src/store/replicated/key-records/node-key-records.js';
 import { openStoreIn, withDirectory } from '../../../support/local-store.js';
 import { seededRandom } from '../../../support/random.js';
 import { startRpcServer } from '../rpc-server.js';
@@ -19,10 +19,10 @@ import { startRpcServer } from '../rpc-server.js';
 const random = seededRandom(5);
 
 const note = { key: toHash(random.bytes(32)), bytes: random.bytes(44) };
-const clusterNotes: NodeNotes = {
+const clusterNotes: NodeKeyRecords = {
   readNotes: async (keys) => keys.map((key) => (hashesEqual(key, note.key) ? note.bytes : undefined)),
-  async mergeNotes(notes) {
-    if (!hashesEqual(notes[0]!.key, note.key)) throw new CairnError('conflict', 'it is kept elsewhere');
+  async mergeNotes(keyRecords) {
+    if (!hashesEqual(keyRecords[0]!.key, note.key)) throw new CairnError('conflict', 'it is kept elsewhere');
   },
   listNotes: async (after) => (after === undefined ? [note] : []),
   findReferences: async (blobs) => blobs.slice(1).map((blob) => ({ blob, namespace: 'a', key: 'k' })),
@@ -44,7 +44,7 @@ async function withAgent(
         findHeld: async (parts) => parts.slice(1),
         endSweep: async (_sweep, unneeded) => ({ deleted: unneeded.slice(0, 1), spared: unneeded.slice(1) }),
       }),
-      notes: () => clusterNotes,
+      keyRecords: () => clusterNotes,
       fill: async (group, _signal, onProgress) => onProgress({ examined: group, copied: 2, copiedBytes: 90 }),
     };
     const server = await startRpcServer({ agent });
@@ -75,7 +75,7 @@ describe('AgentService', () => {
     await withAgent(async (agent, store) => {
       const written = new Map<string, boolean>();
       for (let i = 0; i < 9; i++) {
-        const { digest } = await store.write(random.bytes(10 + i), i % 2 === 0 ? { part: true } : {});
+        const { digest } = await store.write(random.bytes(10 + i), i % 2 === 0 ? { collectable: true } : {});
         written.set(hashHex(digest.hash), i % 2 === 0);
       }
       const hashes = [...written.keys()].sort();
@@ -141,8 +141,8 @@ describe('TakeBlob', () => {
 
   it('stores a stream without a digest', () =>
     withAgent(async (_agent, store, client) => {
-      expect(await client.takeBlob(pieces(), { part: true })).toEqual({ digest, existed: false });
-      expect(await store.list({ limit: 2, partsOnly: true })).toEqual([digest]);
+      expect(await client.takeBlob(pieces(), { collectable: true })).toEqual({ digest, existed: false });
+      expect(await store.list({ limit: 2, collectableOnly: true })).toEqual([digest]);
     }));
 
   it('stores nothing of a stream that fails, or has other bytes than expected', () =>

@@ -18,7 +18,7 @@ it('lets blobs go for want of use that no client of any node has used, and no pa
     const [first, second] = [await nodes.start({ use }), await nodes.start({ use })];
     const blobs: BlobHash[] = [];
     for (let i = 0; i < 3; i++)
-      blobs.push((await first.write(random.bytes(100), i === 2 ? { part: true } : {})).digest.hash);
+      blobs.push((await first.write(random.bytes(100), i === 2 ? { collectable: true } : {})).digest.hash);
     used.push(blobs[0]!);
     const condemned = await first.condemn(blobs, { unusedSeconds: 60 });
     expect(condemned.blobs).toEqual([blobs[1]]);

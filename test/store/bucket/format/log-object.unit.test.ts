@@ -7,7 +7,7 @@ import { packedBlobRecord } from '../../../../src/store/cas/rows/blob-records.js
 const bytes = Buffer.from('hello');
 const { hash, size } = digestBlob(bytes);
 const stored: LogItem = {
-  entry: { kind: 'packed', hash, size, part: true },
+  entry: { kind: 'packed', hash, size, collectable: true },
   record: packedBlobRecord(hash, bytes, true),
 };
 
@@ -17,7 +17,7 @@ describe('an object of the log', () => {
       stored,
       { entry: { kind: 'deleted', hash } },
       { entry: { kind: 'damaged', hash, object: 'log/a/7', offset: 4096 } },
-      { entry: { kind: 'elsewhere', hash, part: undefined, damaged: true } },
+      { entry: { kind: 'elsewhere', hash, collectable: undefined, damaged: true } },
     ];
     const object = encodeLogObject('log/a/1', { revision: 2 ** 40, replaces: ['log/b/1', 'log/b/2'] }, items);
     const contents = new Contents('log/a/1', object.contents);

@@ -41,7 +41,7 @@ it('deletes nothing of an idle deployment on the word of a copy of its metadata'
     const copy = await nodes.start({ ...maintained, kv });
     // Enough for a pack, before the original has responded to the probe.
     await writeSmall(copy, limits.bucketPackObjectsCountMin).catch(() => {});
-    await sleep(clock, 2 * limits.bucketFirstSweepMilliseconds);
+    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
 
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
     await expect(copy.write(random.bytes(10))).rejects.toMatchObject({ code: 'unavailable' });
@@ -94,7 +94,7 @@ it('refuses writes with restored metadata from its first moment, until a rebuild
 it('collects nothing with a snapshot that is newer than the last generation, and older than the last write', () =>
   withTurningNodes(async (nodes) => {
     const first = await nodes.start(maintained);
-    const { digest } = await first.write(large(), { part: true });
+    const { digest } = await first.write(large(), { collectable: true });
     const backup = await nodes.backUp();
     await writeSmall(first, 2);
     await first.close();
@@ -159,7 +159,7 @@ it.each(['its own writes', 'the writes of a server that is gone'])(
       const [own, other] = [connectTo(nodes.kv), connectTo(nodes.kv)];
       const store = await nodes.start({ ...maintained, kv: own.kv });
       const writer = lost === 'its own writes' ? store : await nodes.start({ kv: other.kv });
-      const { digest } = await store.write(large(), { part: true });
+      const { digest } = await store.write(large(), { collectable: true });
       await sleep(clock, 2 * limits.bucketProbePollMilliseconds);
       for (const { link } of [own, other]) link.isDelayingUpkeep = true;
       await sleep(clock, limits.bucketBeatMilliseconds / 4);

@@ -41,7 +41,7 @@ it('starts with what it knew, and learns what others have done since', async () 
       for (let i = 0; i < 20; i++) {
         const blobs = Array.from({ length: 20 }, () => random.bytes(100));
         const written = await Promise.all(
-          blobs.map((blob) => store.write(blob, random.chance(0.3) ? { part: true } : {})),
+          blobs.map((blob) => store.write(blob, random.chance(0.3) ? { collectable: true } : {})),
         );
         if (i % 3 === 0) await store.delete(written.slice(0, 5).map(({ digest }) => digest.hash));
       }

@@ -19,7 +19,7 @@ it('gives up all that waits for the metadata when the time of each is over', asy
   const began = clock.monotonic();
   const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
   expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
-  expect(clock.monotonic() - began).toBeLessThan(2 * limits.bucketPatienceMilliseconds);
+  expect(clock.monotonic() - began).toBeLessThan(2 * limits.bucketTimeoutMilliseconds);
   clock.stop();
 });
 

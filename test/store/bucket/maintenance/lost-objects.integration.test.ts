@@ -41,7 +41,7 @@ it('finds a lost large object without a read, and a rebuild forgets its blob', (
     const store = await nodes.start(maintained);
     await store.write(large.bytes);
     nodes.objects.delete(below(nodes, 'large/')[0]!);
-    await sleep(clock, limits.bucketFirstSweepMilliseconds);
+    await sleep(clock, limits.bucketFirstOrphanScanMilliseconds);
     await expect.poll(() => [store.difference.missing, store.damagedCount]).toEqual([1, 1]);
     expect(await store.rebuild()).toMatchObject({ lost: 1 });
     await expect.poll(() => [store.difference.missing, store.damagedCount]).toEqual([0, 0]);
@@ -97,7 +97,7 @@ it('deletes blobs and frees their objects while the bucket refuses every write',
     objects.put = () => Promise.reject(new CairnError('no_space', 'the quota is reached'));
     const hashes = [large, ...small].map(({ digest }) => digest.hash);
     expect(await store.delete(hashes)).not.toContain(false);
-    await sleep(clock, 2 * limits.bucketFirstSweepMilliseconds);
+    await sleep(clock, 2 * limits.bucketFirstOrphanScanMilliseconds);
     expect([...nodes.objects.values()].reduce((sum, { length }) => sum + length, 0)).toBeLessThan(10_000);
     expect(store.difference).toEqual(none);
 
@@ -157,23 +157,23 @@ it.each([
   withTurningNodes(async (nodes) => {
     const { bytes, digest } = row.blob;
     const { hash, size } = digest;
-    const part = named(random.bytes(size));
+    const collectable = named(random.bytes(size));
     const [one, other] = [await nodes.start(maintained), await nodes.start(maintained)];
     await one.write(bytes);
-    await one.write(part.bytes, { part: true });
+    await one.write(collectable.bytes, { collectable: true });
     for (const name of below(nodes, row.folder)) nodes.objects.delete(name);
     await other.scrub({});
     expect(other.damagedCount).toBe(2);
-    await other.write(part.bytes, { part: true });
+    await other.write(collectable.bytes, { collectable: true });
     if (row.isRebuilt) {
       const record = packedBlobRecord(hash, bytes, true);
-      nodes.leave(logName('gone', '1', 0), [{ entry: { kind: 'packed', hash, size, part: true }, record }]);
+      nodes.leave(logName('gone', '1', 0), [{ entry: { kind: 'packed', hash, size, collectable: true }, record }]);
       await other.rebuild();
     } else {
-      await other.write(bytes, { part: true });
+      await other.write(bytes, { collectable: true });
     }
     for (const store of [one, other, await nodes.start()]) {
-      expect(await store.list({ partsOnly: true, limit: 10 })).toEqual([part.digest]);
+      expect(await store.list({ collectableOnly: true, limit: 10 })).toEqual([collectable.digest]);
       await readWhole(store, digest);
     }
   }),

@@ -33,7 +33,7 @@ async function openUsed() {
   const session = needed.find((name) => name.startsWith('large/'))!.split('/')[1]!;
   const sweep = async () => {
     const second = await nodes.start({ maintenanceIntervalMilliseconds: 10 });
-    skipped = limits.bucketFirstSweepMilliseconds;
+    skipped = limits.bucketFirstOrphanScanMilliseconds;
     return second;
   };
   return { nodes, written, needed, session, sweep };

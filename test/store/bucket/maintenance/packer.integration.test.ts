@@ -64,7 +64,7 @@ describe('Packer', () => {
 
   it('forgets what objects say of other blobs when none says otherwise', async () => {
     const [kept, deleted] = [blobItem(random.bytes(10)), blobItem(random.bytes(10))];
-    const elsewhere = { kind: 'elsewhere', hash: kept.entry.hash, part: undefined, damaged: undefined } as const;
+    const elsewhere = { kind: 'elsewhere', hash: kept.entry.hash, collectable: undefined, damaged: undefined } as const;
     await nodes.plant('log/gone/1', [kept, deleted]);
     await nodes.plant('log/gone/2', [...randomHashes(100), deleted.entry.hash].map(deletion));
     await nodes.plant('log/gone/3', [{ entry: elsewhere }]);
@@ -80,7 +80,7 @@ describe('Packer', () => {
 
   it('puts notes side by side', async () => {
     const note = (key: BlobHash, bytes: Uint8Array): LogItem => ({
-      entry: { kind: 'note', hash: key, size: bytes.length, part: undefined },
+      entry: { kind: 'note', hash: key, size: bytes.length, collectable: undefined },
       record: noteRecord(key, bytes),
     });
     for (const [i, key] of randomHashes(limits.bucketPackObjectsCountMin).entries()) {

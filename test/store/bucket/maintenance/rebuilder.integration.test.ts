@@ -7,7 +7,7 @@ import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import type { BucketStore } from '../../../../src/store/bucket/bucket-store.js';
-import { nameBehind, orderPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
+import { nameAfter, orderPrefix } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { withTurningNodes } from '../../../support/bucket-nodes.js';
 import { MemoryObjectStore } from '../../../support/memory-object-store.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
@@ -25,7 +25,7 @@ class Ledger {
   async fill(store: BlobStore, count: number): Promise<void> {
     for (let i = 0; i < count; i++) {
       const bytes = this.#random.bytes(i % 10 === 0 ? 2 * limits.sharedObjectBlobBytesMax : 100 + i);
-      const { digest } = await store.write(bytes, i % 7 === 0 ? { part: true } : {});
+      const { digest } = await store.write(bytes, i % 7 === 0 ? { collectable: true } : {});
       this.there.set(formatHash(digest.hash), bytes);
     }
     const victims = [...this.there].filter(() => this.#random.chance(0.2));
@@ -65,7 +65,7 @@ it('brings back all that metadata from an older backup has forgotten, and delete
     await nodes.restore(backup);
 
     const { items } = await nodes.kv.range(prefixRange(textKey(orderPrefix)));
-    const named = new Set(items.map(({ key }) => nameBehind(orderPrefix, key)));
+    const named = new Set(items.map(({ key }) => nameAfter(orderPrefix, key)));
     const forgotten = [...nodes.objects.keys()].filter((name) => name.startsWith('log/') && !named.has(name));
     const second = await nodes.start(maintained);
     await isTold(second);

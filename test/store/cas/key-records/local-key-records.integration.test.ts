@@ -14,18 +14,19 @@ import { seededRandom } from '../../../support/random.js';
 const text = (bytes: Uint8Array | undefined) => bytes && Buffer.from(bytes).toString();
 const keyOf = (name: string) => digestBlob(Buffer.from(`key of ${name}`)).hash;
 const note = (name: string, content: string) => ({ key: keyOf(name), bytes: Buffer.from(content) });
-const read = async ({ notes }: LocalStore, ...names: string[]) => (await notes.read(names.map(keyOf))).map(text);
+const read = async ({ keyRecords }: LocalStore, ...names: string[]) =>
+  (await keyRecords.read(names.map(keyOf))).map(text);
 
 it('the last note under a key counts, also after a restart without the index', () =>
   withDirectory(async (directory) => {
     let store = await openStoreIn(directory);
-    await store.notes.write([note('a', '1'), note('b', '1')]);
-    await store.notes.write([note('a', '2')]);
-    expect(await store.notes.delete([keyOf('b'), keyOf('c')])).toEqual([true, false]);
-    await store.notes.write([note('c', '3')]);
+    await store.keyRecords.write([note('a', '1'), note('b', '1')]);
+    await store.keyRecords.write([note('a', '2')]);
+    expect(await store.keyRecords.delete([keyOf('b'), keyOf('c')])).toEqual([true, false]);
+    await store.keyRecords.write([note('c', '3')]);
     for (const derived of [[], ['index', 'table.clean']]) {
       expect(await read(store, 'a', 'b', 'c')).toEqual(['2', undefined, '3']);
-      expect(store.notes.count).toBe(2);
+      expect(store.keyRecords.count).toBe(2);
       await store.close();
       for (const name of derived) await rm(join(directory, name), { recursive: true });
       store = await openStoreIn(directory);
@@ -38,7 +39,7 @@ it('is no blob to whoever asks for one', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
     const { digest } = await store.write(Buffer.from('a blob'));
-    await store.notes.write([note('a', 'a note')]);
+    await store.keyRecords.write([note('a', 'a note')]);
     const key = keyOf('a');
     expect(await store.stat([key])).toEqual([undefined]);
     expect(await store.open(key)).toBeUndefined();
@@ -46,8 +47,8 @@ it('is no blob to whoever asks for one', () =>
     expect(await store.evict([key])).toEqual([false]);
     expect(await store.list({ limit: 10 })).toEqual([digest]);
     expect(await store.usage()).toEqual({ blobs: 1, bytes: 6 });
-    expect(await store.notes.read([digest.hash])).toEqual([undefined]);
-    expect(await store.notes.delete([digest.hash])).toEqual([false]);
+    expect(await store.keyRecords.read([digest.hash])).toEqual([undefined]);
+    expect(await store.keyRecords.delete([digest.hash])).toEqual([false]);
     expect(await read(store, 'a')).toEqual(['a note']);
     await store.close();
   }));
@@ -58,7 +59,7 @@ it('looks for the notes of one part among the blobs of that part alone', () =>
     const blobs = Array.from({ length: 3 * limits.indexStepRowsMax }, (_, index) => Buffer.from(`${index}`));
     await store.writeMany(blobs.map((bytes) => ({ digest: digestBlob(bytes), bytes })));
     const list = vi.spyOn(LevelIndex.prototype, 'list');
-    await store.notes.check(0);
+    await store.keyRecords.check(0);
     expect(list).toHaveBeenCalledTimes(1);
     list.mockRestore();
     await store.close();
@@ -76,7 +77,7 @@ it('keeps the newest bytes of a note that is written again while its segment is 
         for (const name of names) {
           if (random.chance(0.5)) continue;
           latest.set(name, `${round}`);
-          await store.notes.write([note(name, `${round}`)]);
+          await store.keyRecords.write([note(name, `${round}`)]);
         }
       };
       await writeAll();
@@ -95,14 +96,14 @@ it('keeps the newest bytes of a note that is written again while its segment is 
 it('drops only notes that are as they were found, and that nobody holds', () =>
   withDirectory(async (directory) => {
     const store = await openStoreIn(directory);
-    await store.notes.write([note('stale', '1'), note('held', '1'), note('new', '1')]);
-    const found = await store.notes.list(undefined, 10);
+    await store.keyRecords.write([note('stale', '1'), note('held', '1'), note('new', '1')]);
+    const found = await store.keyRecords.list(undefined, 10);
     expect(found.map(({ key }) => hashHex(key))).toEqual(
       ['stale', 'held', 'new'].map((name) => hashHex(keyOf(name))).sort(),
     );
-    await store.notes.write([note('new', '2')]);
+    await store.keyRecords.write([note('new', '2')]);
     const held = hashHex(keyOf('held'));
-    expect(await store.notes.drop(found, (key) => hashHex(key) === held)).toBe(1);
+    expect(await store.keyRecords.drop(found, (key) => hashHex(key) === held)).toBe(1);
     expect(await read(store, 'stale', 'held', 'new')).toEqual([undefined, '1', '2']);
     await store.close();
   }));

@@ -3,17 +3,17 @@ import { toHash } from '../../../../src/base/digest.js';
 import { RecentNotes } from '../../../../src/store/cas/key-records/recent-key-records.js';
 
 it('remembers a note only for the record that it was read from', () => {
-  const notes = new RecentNotes();
+  const keyRecords = new RecentNotes();
   const key = toHash(new Uint8Array(32).fill(1));
   const note = new Uint8Array(40).fill(2);
   const place = { segment: 3, offset: 4 };
-  expect(notes.get(key, place)).toBeUndefined();
-  notes.set(key, place, note);
-  expect(notes.get(key, place)).toEqual(note);
-  expect(notes.get(key, { segment: 3, offset: 5 })).toBeUndefined();
-  expect(notes.get(key, { segment: 4, offset: 4 })).toBeUndefined();
+  expect(keyRecords.get(key, place)).toBeUndefined();
+  keyRecords.set(key, place, note);
+  expect(keyRecords.get(key, place)).toEqual(note);
+  expect(keyRecords.get(key, { segment: 3, offset: 5 })).toBeUndefined();
+  expect(keyRecords.get(key, { segment: 4, offset: 4 })).toBeUndefined();
   // It has the same cell.
   const other = new Uint8Array(32).fill(1);
   other[31] = 2;
-  expect(notes.get(toHash(other), place)).toBeUndefined();
+  expect(keyRecords.get(toHash(other), place)).toBeUndefined();
 });

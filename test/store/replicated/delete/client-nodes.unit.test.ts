@@ -1,7 +1,11 @@
 import { expect, it } from 'vitest';
-import { clientNodes, sweepsParts } from '../../../../src/store/replicated/delete/client-nodes.js';
+import { clientNodes, supportsTwoPhaseDelete } from '../../../../src/store/replicated/delete/client-nodes.js';
 
-const node = (nodeId: string, isOnline = true, capabilities = [sweepsParts]) => ({ nodeId, isOnline, capabilities });
+const node = (nodeId: string, isOnline = true, capabilities = [supportsTwoPhaseDelete]) => ({
+  nodeId,
+  isOnline,
+  capabilities,
+});
 
 it('names the nodes that are there', () => {
   expect(clientNodes([node('a'), node('b', false)], ['a'])).toEqual(['a']);

@@ -5,10 +5,10 @@ import { systemClock } from '../../../../src/base/clock.js';
 import { hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import type { NodeNotes } from '../../../../src/store/replicated/key-records/node-key-records.js';
-import { GroupNotes } from '../../../../src/store/replicated/key-records/partition-key-records.js';
-import { OwnNodeNotes } from '../../../../src/store/replicated/key-records/replica-key-records.js';
-import { ReplicatedNotes } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
+import type { NodeKeyRecords } from '../../../../src/store/replicated/key-records/node-key-records.js';
+import { PartitionKeyRecords } from '../../../../src/store/replicated/key-records/partition-key-records.js';
+import { ReplicaKeyRecords } from '../../../../src/store/replicated/key-records/replica-key-records.js';
+import { ReplicatedKeyRecords } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
 import type { PlacementGroup } from '../../../../src/store/replicated/placement/placement.js';
 import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
@@ -23,10 +23,10 @@ let cluster: MemoryCluster;
 afterEach(() => cluster.close());
 
 interface Node {
-  readonly notes: MemoryNotes;
-  readonly own: OwnNodeNotes;
-  readonly replicated: ReplicatedNotes;
-  readonly groups: GroupNotes;
+  readonly keyRecords: MemoryNotes;
+  readonly own: ReplicaKeyRecords;
+  readonly replicated: ReplicatedKeyRecords;
+  readonly groups: PartitionKeyRecords;
 }
 
 async function open(names: string, group: Partial<PlacementGroup> = {}): Promise<Record<string, Node>> {
@@ -36,24 +36,29 @@ async function open(names: string, group: Partial<PlacementGroup> = {}): Promise
   const nodes: Record<string, Node> = {};
   for (const self of names) {
     const map = cluster.mapAt(self);
-    const notes = new MemoryNotes();
+    const keyRecords = new MemoryNotes();
     const findReferences = async () => [{ blob, namespace: self, key: 'k' }];
-    const own = new OwnNodeNotes({ notes, map, clock: systemClock, isLater, findReferences });
-    const of = (nodeId: string): NodeNotes => {
+    const own = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findReferences });
+    const of = (nodeId: string): NodeKeyRecords => {
       if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not answer`);
       return nodes[nodeId]!.own;
     };
     const stores = new NodeStores({ of, clock: systemClock });
-    const written = notes.written.bind(notes);
+    const written = keyRecords.written.bind(keyRecords);
     const { behind } = cluster;
-    const replicated = new ReplicatedNotes({ map, nodes: stores, behind, clock: systemClock, isLater, written });
-    nodes[self] = { notes, own, replicated, groups: new GroupNotes({ map, own, nodes: stores, replicated }) };
+    const replicated = new ReplicatedKeyRecords({ map, nodes: stores, behind, clock: systemClock, isLater, written });
+    nodes[self] = {
+      keyRecords,
+      own,
+      replicated,
+      groups: new PartitionKeyRecords({ map, own, nodes: stores, replicated }),
+    };
   }
   return nodes;
 }
 
 const readAt = async ({ replicated }: Node) => String((await replicated.read([key]))[0]);
-const heldBy = async ({ notes }: Node) => String((await notes.read([key]))[0]);
+const heldBy = async ({ keyRecords }: Node) => String((await keyRecords.read([key]))[0]);
 
 it('the later note wins on every node, in whichever order they come', async () => {
   const { a, b, c } = await open('abc');
@@ -104,7 +109,7 @@ it('all notes of a cluster are listed, and handed to a node that joins', async (
   const { groups, bits } = cluster.placement;
   cluster.placement = { bits, groups: groups.map((group) => ({ ...group, joining: ['d'] })) };
   for (const [index, { replicas }] of groups.entries()) await d!.groups.fill(index, replicas, undefined);
-  expect(d!.notes.count).toBe(keys.length);
+  expect(d!.keyRecords.count).toBe(keys.length);
 });
 
 it('nothing is answered that only few nodes have, and nobody guesses', async () => {
@@ -121,9 +126,9 @@ it('nothing is answered that only few nodes have, and nobody guesses', async () 
 it('a write is not answered by a node that was cut off meanwhile', async () => {
   const { a, b } = await open('abc');
   const merge = b!.own.mergeNotes.bind(b!.own);
-  b!.own.mergeNotes = async (notes) => {
+  b!.own.mergeNotes = async (keyRecords) => {
     cluster.cutOff.add('a');
-    await merge(notes);
+    await merge(keyRecords);
   };
   await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'unavailable' });
 });
@@ -154,7 +159,7 @@ it('references are found without a node that hangs, unless it has some from befo
 
 it('a node that leaves has given the others what it alone had', async () => {
   const { a, b, c, d } = await open('abcd', { replicas: ['b', 'c', 'd'], leaving: ['a'] });
-  await a!.notes.write([note('A')]);
+  await a!.keyRecords.write([note('A')]);
   expect(await readAt(b!)).toBe('undefined');
   await a!.groups.leave(0, undefined);
   expect(await Promise.all([a!, b!, c!, d!].map(heldBy))).toEqual(['undefined', 'A', 'A', 'A']);
@@ -163,7 +168,7 @@ it('a node that leaves has given the others what it alone had', async () => {
 it('drops a note, unless somebody writes it while it is found out whether it is stale', async () => {
   const { a } = await open('abc');
   await a!.replicated.write([note('A')]);
-  const found = await a!.notes.list(undefined, 10);
+  const found = await a!.keyRecords.list(undefined, 10);
   const writeAgain = async () => {
     await a!.replicated.keep([note('A')]);
     return new Set<string>();

@@ -37,7 +37,7 @@ it.each([
       const stats = await store.stat(digests.map(({ hash }) => hash));
       expect(stats.filter((stat) => stat === undefined)).toEqual([]);
     }
-    expect(await cluster.countBehind()).toBe(0);
+    expect(await cluster.countStale()).toBe(0);
     expect(cluster.errors).toEqual([]);
   } finally {
     await cluster.close();

@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest';
 import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
 import { majority, type Placement } from '../../../../src/store/replicated/placement/placement.js';
 import { firstPlacement, withFilled, withLeft } from '../../../../src/store/replicated/placement/placement-events.js';
-import { type DataNode, possibleCopies } from '../../../../src/store/replicated/placement/placement-target.js';
+import { type DataNode, possibleReplicas } from '../../../../src/store/replicated/placement/placement-target.js';
 import { itRandom } from '../../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
 
@@ -317,7 +317,7 @@ describe('at every moment', () => {
       cluster.settle(random);
       expect(cluster.lost()).toEqual([]);
       for (const { replicas, joining, leaving } of cluster.placement.groups) {
-        expect([new Set(replicas).size, joining, leaving]).toEqual([possibleCopies(cluster.aims), [], []]);
+        expect([new Set(replicas).size, joining, leaving]).toEqual([possibleReplicas(cluster.aims), [], []]);
       }
       if (zones === 1) expect(cluster.unevenGroups()).toEqual([]);
     },

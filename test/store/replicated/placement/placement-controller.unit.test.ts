@@ -12,7 +12,7 @@ import {
   type PlacementGroup,
   placementKey,
 } from '../../../../src/store/replicated/placement/placement.js';
-import { PlacementKeeper } from '../../../../src/store/replicated/placement/placement-controller.js';
+import { PlacementController } from '../../../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
 import { canHide } from '../../../../src/store/replicated/quorum/replica-set.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
@@ -35,7 +35,7 @@ async function afterChange({ placement, reports, nodes, copies = 3, behind: miss
   await behind.note(() => [...left, ...missing.map((nodeId) => ({ nodeId, group: 0 }))]);
   await kv.txn({ success: [{ kind: 'put', key, value: encodePlacement(placement) }] });
   const row = await kv.get(key);
-  const keeper = new PlacementKeeper({
+  const keeper = new PlacementController({
     kv,
     clock: systemClock,
     state: () => ({
@@ -109,7 +109,7 @@ it.each([
 });
 
 it('forgets no report when more nodes are to join than fit into one change', async () => {
-  const bits = Math.ceil(Math.log2(limits.joinsAtOnceCountMax + 2));
+  const bits = Math.ceil(Math.log2(limits.joinsPerChangeCountMax + 2));
   const groupsCount = 2 ** bits;
   const alone = { replicas: ['a'], joining: [], leaving: [] };
   const groups: PlacementGroup[] = Array(groupsCount).fill(alone);

@@ -8,9 +8,9 @@ import { textKey } from '../../../../src/meta/keys.js';
 import {
   decodePlacement,
   encodePlacement,
-  groupOf,
   lastBefore,
   type Placement,
+  partitionOf,
   placementKey,
 } from '../../../../src/store/replicated/placement/placement.js';
 import { seededRandom } from '../../../support/random.js';
@@ -19,9 +19,9 @@ it.each([0, 1, 8, 13, 16])('every hash is behind the last one before its group, 
   const random = seededRandom(bits);
   for (let i = 0; i < 100; i++) {
     const hash = toHash(random.bytes(32));
-    const group = groupOf({ bits }, hash);
+    const group = partitionOf({ bits }, hash);
     const before = lastBefore({ bits }, group);
-    expect(before === undefined ? 0 : groupOf({ bits }, before)).toBe(Math.max(0, group - 1));
+    expect(before === undefined ? 0 : partitionOf({ bits }, before)).toBe(Math.max(0, group - 1));
     expect(Buffer.compare(before ?? new Uint8Array(0), hash)).toBe(-1);
   }
 });

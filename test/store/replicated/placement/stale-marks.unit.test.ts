@@ -6,11 +6,11 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { FollowedRows } from '../../../../src/meta/followed-rows.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { encodePlacement, placementKey } from '../../../../src/store/replicated/placement/placement.js';
-import { BehindRows, countBehind } from '../../../../src/store/replicated/placement/stale-marks.js';
+import { countStale, StaleMarks } from '../../../../src/store/replicated/placement/stale-marks.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 it('fails for all whose rows were to be written together', async () => {
-  const behind = new BehindRows({
+  const behind = new StaleMarks({
     kv: {
       async txn() {
         throw new CairnError('unavailable', 'there is no leader');
@@ -19,8 +19,8 @@ it('fails for all whose rows were to be written together', async () => {
     map: { placementRevision: 0, onChange: () => () => {} },
     clock: systemClock,
   });
-  const notes = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
-  const outcomes = await Promise.allSettled(notes);
+  const keyRecords = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
+  const outcomes = await Promise.allSettled(keyRecords);
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
 });
 
@@ -30,7 +30,7 @@ it('counts copies that are lacking, but none for a node that leaves, as a lost o
   await behind.note(() => ['a', 'c', 'd'].map((nodeId) => ({ nodeId, group: 0 })));
   await kv.txn({ success: [{ kind: 'put', key: textKey(placementKey), value: encodePlacement(placement) }] });
   const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: 'cluster/', onFailed: () => {} });
-  expect(countBehind(rows)).toBe(2);
+  expect(countStale(rows)).toBe(2);
   await rows.close();
   await kv.close();
 });

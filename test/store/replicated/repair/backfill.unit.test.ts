@@ -4,33 +4,36 @@ import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
 import { limits } from '../../../../src/base/limits.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { fillGroup } from '../../../../src/store/replicated/repair/backfill.js';
-import type { OwnStore } from '../../../../src/store/replicated/replica/local-replica.js';
+import { backfillPartition } from '../../../../src/store/replicated/repair/backfill.js';
+import type { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 
 const names = ['a', 'b', 'c'];
 
 /** Makes the copies of node a like those of the others. */
-async function fill(cluster: MemoryCluster, known?: Parameters<MemoryCluster['movePartsAt']>[1]): Promise<OwnStore> {
+async function fill(
+  cluster: MemoryCluster,
+  known?: Parameters<MemoryCluster['movePartsAt']>[1],
+): Promise<LocalReplica> {
   const deps = cluster.movePartsAt('a', known);
-  for await (const _ of fillGroup(deps, 0));
+  for await (const _ of backfillPartition(deps, 0));
   return deps.own;
 }
 
 it('keeps for its own sake what any other node does', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const [here, near, far] = names.map((name) => cluster.stores.get(name)!);
-  const [missed, lacking, part] = ['missed', 'lacking', 'part'].map((text) => Buffer.from(text));
-  await here!.write(missed!, { part: true });
+  const [missed, lacking, collectable] = ['missed', 'lacking', 'part'].map((text) => Buffer.from(text));
+  await here!.write(missed!, { collectable: true });
   await near!.write(missed!);
-  await near!.write(lacking!, { part: true });
+  await near!.write(lacking!, { collectable: true });
   await far!.write(lacking!);
-  for (const store of [near!, far!]) await store.write(part!, { part: true });
+  for (const store of [near!, far!]) await store.write(collectable!, { collectable: true });
   const own = await fill(cluster);
-  const hashes = [missed, lacking, part].map((bytes) => digestBlob(bytes!).hash);
+  const hashes = [missed, lacking, collectable].map((bytes) => digestBlob(bytes!).hash);
   const kept = await own.stat(hashes, { kept: true });
   expect(kept.map((stat) => stat !== undefined)).toEqual([true, true, false]);
-  expect(await own.stat([hashes[2]!])).toEqual([{ size: part!.length }]);
+  expect(await own.stat([hashes[2]!])).toEqual([{ size: collectable!.length }]);
   await cluster.close();
 });
 
@@ -105,7 +108,7 @@ it.each([
     fillBegins: (...fill) => behind.fillBegins(...fill),
     fillEnds: (...fill) => behind.fillEnds(...fill),
   };
-  for await (const _ of fillGroup({ ...deps, behind: rows }, 0));
+  for await (const _ of backfillPartition({ ...deps, behind: rows }, 0));
   expect(await deps.own.stat([hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });
@@ -158,7 +161,7 @@ it('deletes what was deleted, though somebody uploads something else for hours',
     await new Promise(() => {});
   }
   const uploading = deps.own.write(upload(), { signal: ending.signal });
-  for await (const _ of fillGroup(deps, 0));
+  for await (const _ of backfillPartition(deps, 0));
   expect(await deps.own.stat([hash])).toEqual([undefined]);
   expect(asked).toEqual([hashHex(hash)]);
   ending.abort();
@@ -173,7 +176,7 @@ it('joins a group only when everybody knows that', async () => {
   const deps = cluster.movePartsAt('a', {
     writesSettled: async () => void (await cluster.stores.get('b')!.write(late)),
   });
-  for await (const _ of fillGroup(deps, 0));
+  for await (const _ of backfillPartition(deps, 0));
   expect(await deps.own.stat([digestBlob(late).hash])).toEqual([{ size: late.length }]);
   await cluster.close();
 });
@@ -189,7 +192,7 @@ it('fetches small blobs together, and what a node lacks elsewhere', async () => 
     asked.push(digests.length);
     return (await deps.readMany(nodeId, digests)).with(7, undefined);
   };
-  for await (const _ of fillGroup({ ...deps, readMany }, 0));
+  for await (const _ of backfillPartition({ ...deps, readMany }, 0));
   expect(asked).toEqual([50]);
   const all = [...blobs, large];
   const stats = await deps.own.stat(all.map((bytes) => digestBlob(bytes).hash));
@@ -202,7 +205,7 @@ it('gives the others what it has from before it joins them', async () => {
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   const [bytes, shared] = [Buffer.from('old'), Buffer.from('old, and a part')];
   for (const each of [bytes, shared]) await cluster.stores.get('a')!.write(each);
-  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(shared, { part: true });
+  for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(shared, { collectable: true });
   await fill(cluster, { hasOldBlobs: () => true });
   const hashes = [bytes, shared].map((each) => digestBlob(each).hash);
   for (const each of cluster.stores.values()) {
@@ -220,7 +223,7 @@ it('stops at once, however slowly it may copy', async () => {
     stopping.abort();
     return new Promise<void>(() => {});
   };
-  const filling = fillGroup({ ...cluster.movePartsAt('a'), pace }, 0, stopping.signal).next();
+  const filling = backfillPartition({ ...cluster.movePartsAt('a'), pace }, 0, stopping.signal).next();
   await expect(filling).rejects.toMatchObject({ code: 'canceled' });
   await cluster.close();
 });
@@ -231,8 +234,8 @@ it('begins again when it has not asked a node that has become a replica meanwhil
   await cluster.readBehind();
   const deps = cluster.movePartsAt('a');
   const begin = async (during: () => void) => {
-    const notes = { ...deps.notes, fill: async () => during() };
-    const filling = fillGroup({ ...deps, notes }, 0);
+    const keyRecords = { ...deps.keyRecords, fill: async () => during() };
+    const filling = backfillPartition({ ...deps, keyRecords }, 0);
     for (;;) {
       const { done, value } = await filling.next();
       if (done) return value;
@@ -326,7 +329,7 @@ it('repairs a stale replica at full speed while a rebalance is throttled', async
   const bytes = Buffer.from('lacking');
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
   const pace = () => Promise.reject(new Error('a repair was throttled'));
-  for await (const _ of fillGroup({ ...cluster.movePartsAt('a'), pace }, 0));
+  for await (const _ of backfillPartition({ ...cluster.movePartsAt('a'), pace }, 0));
   expect(await cluster.stores.get('a')!.stat([digestBlob(bytes).hash])).toEqual([{ size: bytes.length }]);
   await cluster.close();
 });

@@ -10,7 +10,7 @@ it('has others keep for its own sake what they have as a part', async () => {
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('stored by its digest, and a part of a file');
   await cluster.stores.get('a')!.write(bytes);
-  await cluster.stores.get('b')!.write(bytes, { part: true });
+  await cluster.stores.get('b')!.write(bytes, { collectable: true });
   for await (const _ of leaveGroup(cluster.movePartsAt('a'), 0));
   expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { kept: true })).toEqual([
     { size: bytes.length },

@@ -1,19 +1,19 @@
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
 import { limits } from '../../../../src/base/limits.js';
-import { Pace } from '../../../../src/store/replicated/repair/rate-limiter.js';
+import { RateLimiter } from '../../../../src/store/replicated/repair/rate-limiter.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 it('keeps to the rate, and releases the waiting callers when the rate ends', async () => {
   const clock = new TurnClock(100);
   let rate: number | undefined = 1000;
-  const pace = new Pace(clock, () => rate);
+  const pace = new RateLimiter(clock, () => rate);
   let takenCount = 0;
   for (let i = 0; i < 10; i++) void pace.take(10_000).then(() => takenCount++);
   await sleep(clock, 25_000);
   expect(takenCount).toBe(3);
   rate = undefined;
-  await sleep(clock, 2 * limits.paceCheckMilliseconds);
+  await sleep(clock, 2 * limits.rateLimiterCheckMilliseconds);
   expect(takenCount).toBe(10);
   clock.stop();
 });

@@ -6,7 +6,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { prefixRange, textKey } from '../../../../src/meta/keys.js';
 import { movedPrefix } from '../../../../src/store/replicated/placement/move-reports.js';
-import { Mover } from '../../../../src/store/replicated/repair/rebalancer.js';
+import { Rebalancer } from '../../../../src/store/replicated/repair/rebalancer.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
@@ -19,19 +19,19 @@ it.each([
     isTold: false,
   },
 ])('$name', async ({ replicas, leaving, isTold }) => {
-  const clock = new TurnClock(limits.groupCheckPauseMillisecondsMax / 2);
+  const clock = new TurnClock(limits.antiEntropyPauseMillisecondsMax / 2);
   const placement = { bits: 0, groups: [{ replicas, joining: [], leaving }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
   cluster.down.add('b');
   let timesTold = 0;
-  const mover = new Mover({
+  const mover = new Rebalancer({
     ...cluster.movePartsAt('a'),
     kv: cluster.kv,
     onInPlace: async () => void timesTold++,
     onFailed: () => {},
   });
   mover.start();
-  await sleep(clock, 5 * limits.groupCheckPauseMillisecondsMax);
+  await sleep(clock, 5 * limits.antiEntropyPauseMillisecondsMax);
   await mover.close();
   expect(timesTold > 0).toBe(isTold);
   await cluster.close();
@@ -39,24 +39,24 @@ it.each([
 });
 
 it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is decided where they lie', async (what) => {
-  const clock = new TurnClock(limits.strayLookMilliseconds / 2);
+  const clock = new TurnClock(limits.strayScanMilliseconds / 2);
   const nowhere = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
   if (what === 'blobs') await cluster.stores.get('a')!.write(Buffer.from('from before'));
   const deps = cluster.movePartsAt('a', { hasOldBlobs: () => true });
-  const mover = new Mover({
+  const mover = new Rebalancer({
     ...deps,
-    notes: { ...deps.notes, hasOwn: async () => what === 'notes' },
+    keyRecords: { ...deps.keyRecords, hasOwn: async () => what === 'notes' },
     kv: cluster.kv,
     onInPlace: async () => {},
     onFailed: () => {},
   });
   mover.start();
   const readReports = async () => (await cluster.kv.range(prefixRange(textKey(movedPrefix)))).items.length;
-  await sleep(clock, 3 * limits.strayLookMilliseconds);
+  await sleep(clock, 3 * limits.strayScanMilliseconds);
   expect(await readReports()).toBe(0);
   cluster.placement = { bits: 0, groups: [{ replicas: ['b'], joining: [], leaving: [] }] };
-  await sleep(clock, 3 * limits.strayLookMilliseconds);
+  await sleep(clock, 3 * limits.strayScanMilliseconds);
   expect(await readReports()).toBe(1);
   await mover.close();
   await cluster.close();
@@ -70,7 +70,7 @@ it('moves a group once, though it sees other changes before its own', async () =
   const deps = cluster.movePartsAt('a');
   let tellOfChange = () => {};
   let [begunCount, endedCount] = [0, 0];
-  const mover = new Mover({
+  const mover = new Rebalancer({
     ...deps,
     map: {
       ...deps.map,
@@ -110,7 +110,7 @@ it.each([
   for (let i = 0; i < 100; i++) await cluster.stores.get('b')!.write(Buffer.from(`blob ${i}`));
   let attempts = 0;
   let isPossible = false;
-  const mover = new Mover({
+  const mover = new Rebalancer({
     ...cluster.movePartsAt('a'),
     async pace() {
       attempts++;

@@ -9,7 +9,7 @@ import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
-import { mendCopies } from '../../../../src/store/replicated/repair/repair-blob.js';
+import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 
 /** Its blob is damaged until it is stored again. */
@@ -40,7 +40,7 @@ const { signal } = new AbortController();
 let cluster: MemoryCluster;
 afterEach(() => cluster.close());
 
-async function openCluster(): Promise<(silent?: string) => ReturnType<typeof mendCopies>> {
+async function openCluster(): Promise<(silent?: string) => ReturnType<typeof repairBlob>> {
   const openStore = () => new DamagedStore(new MemoryStore());
   cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0), openStore });
   return (silent) => {
@@ -49,7 +49,7 @@ async function openCluster(): Promise<(silent?: string) => ReturnType<typeof men
       return cluster.stores.get(nodeId)!;
     };
     const nodes = new NodeStores({ of, clock: systemClock });
-    return mendCopies({ map: cluster.mapAt('a'), nodes, behind: cluster.behind }, hash, signal);
+    return repairBlob({ map: cluster.mapAt('a'), nodes, behind: cluster.behind }, hash, signal);
   };
 }
 
@@ -66,26 +66,26 @@ async function isKept(): Promise<(boolean | undefined)[]> {
 
 it.each([true, undefined] as const)(
   'copies that are missing or damaged are made from the last one (part: %s)',
-  async (part) => {
+  async (collectable) => {
     const mend = await openCluster();
-    for (const name of ['b', 'c']) await storeOf(name).write(bytes, { part });
+    for (const name of ['b', 'c']) await storeOf(name).write(bytes, { collectable });
     storeOf('c').isDamaged = true;
     expect(await mend()).toEqual({ isWhole: true, mendedCopies: 2 });
     expect(storeOf('c').isDamaged).toBe(false);
-    expect(await isKept()).toEqual(names.map(() => part === undefined));
+    expect(await isKept()).toEqual(names.map(() => collectable === undefined));
     expect(await mend()).toEqual({ isWhole: true, mendedCopies: 0 });
   },
 );
 
 it.each([
-  { standalone: 'b', part: 'c' },
-  { standalone: 'c', part: 'b' },
+  { standalone: 'b', collectable: 'c' },
+  { standalone: 'c', collectable: 'b' },
 ])(
   'a missing copy is standalone if that on $standalone is, and that on $part is a part',
-  async ({ standalone, part }) => {
+  async ({ standalone, collectable }) => {
     const mend = await openCluster();
     await storeOf(standalone).write(bytes);
-    await storeOf(part).write(bytes, { part: true });
+    await storeOf(collectable).write(bytes, { collectable: true });
     expect(await mend()).toEqual({ isWhole: true, mendedCopies: 1 });
     expect((await isKept())[0]).toBe(true);
   },

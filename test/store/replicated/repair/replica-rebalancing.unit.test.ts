@@ -6,12 +6,12 @@ import { MemoryRowDb } from '../../../../src/meta/memory-row-db.js';
 import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
 import { countMoves } from '../../../../src/store/replicated/placement/partition-moves.js';
 import { firstPlacement, withFilled } from '../../../../src/store/replicated/placement/placement-events.js';
-import type { DataNode, PlacementAims } from '../../../../src/store/replicated/placement/placement-target.js';
-import { RebalancingCopies } from '../../../../src/store/replicated/repair/replica-rebalancing.js';
+import type { DataNode, PlacementTarget } from '../../../../src/store/replicated/placement/placement-target.js';
+import { ReplicaRebalancing } from '../../../../src/store/replicated/repair/replica-rebalancing.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
 const node = (nodeId: string): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' });
-const aims = (...names: readonly string[]): PlacementAims => ({
+const aims = (...names: readonly string[]): PlacementTarget => ({
   ...{ nodes: names.map(node), copies: 2, bits: 4, isBehind: () => false, fillsPerNodeMax: 2 },
 });
 
@@ -22,7 +22,7 @@ it('tells how far it is until a new node has its share, and ends the rate then',
   let placement = firstPlacement(aims('a', 'b'), []);
   let wanted = aims('a', 'b', 'c', 'd');
   let isHandingOff = true;
-  const rebalancing = new RebalancingCopies({
+  const rebalancing = new ReplicaRebalancing({
     ...{ kv, rows, clock },
     countMoves: () => countMoves(placement, wanted),
     isHandingOff: () => isHandingOff,

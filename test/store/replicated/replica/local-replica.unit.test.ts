@@ -8,7 +8,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
 import type { Placement } from '../../../../src/store/replicated/placement/placement.js';
 import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
-import { OwnStore } from '../../../../src/store/replicated/replica/local-replica.js';
+import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { NodeWrites } from '../../../../src/store/replicated/write/node-writes.js';
 
 const blobs = Array.from({ length: 40 }, (_, i): NamedBlob => {
@@ -23,8 +23,8 @@ const theirs = { replicas: ['b'], joining: [], leaving: [] };
 function open() {
   let placement: Placement = { bits: 1, groups: [mine, theirs] };
   const listeners = new Set<() => void>();
-  const own = new OwnStore({
-    ...{ store: new MemoryStore(), clock: systemClock, onSweepLost: async () => {} },
+  const own = new LocalReplica({
+    ...{ store: new MemoryStore(), clock: systemClock, onDeleteLost: async () => {} },
     map: {
       self: 'a',
       get placement() {
@@ -43,7 +43,7 @@ function open() {
   return { own, learn };
 }
 
-const codesOf = (answers: Awaited<ReturnType<OwnStore['writeMany']>>) =>
+const codesOf = (answers: Awaited<ReturnType<LocalReplica['writeMany']>>) =>
   answers.map((answer) => (answer instanceof CairnError ? answer.code : 'stored'));
 
 it('takes all but those that belong elsewhere', async () => {

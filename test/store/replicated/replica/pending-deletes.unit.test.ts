@@ -1,13 +1,13 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { CondemnedBlobs } from '../../../../src/store/replicated/replica/pending-deletes.js';
+import { PendingDeletes } from '../../../../src/store/replicated/replica/pending-deletes.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
 it('lets many calls wait for one sweep, without a warning of Node in the log', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   const clock = new ManualClock();
-  const condemned = new CondemnedBlobs({ clock, onLost: async () => {} });
+  const condemned = new PendingDeletes({ clock, onLost: async () => {} });
   const { hash } = digestBlob(new Uint8Array(1));
   condemned.begin('sweep', 'unneeded');
   condemned.condemn('sweep', [hash]);
