@@ -122,7 +122,7 @@ async function copyBatch(deps: CopyDeps, batch: readonly Digest[]): Promise<Copi
   const { from, to, collectable, progress, onLost } = deps;
   const stats = await to.stat(
     batch.map(({ hash }) => hash),
-    collectable ? { held: true } : { kept: true },
+    { intent: collectable ? 'hold' : 'keep' },
   );
   const missing = batch.filter((_, index) => stats[index] === undefined);
   const bytes = missing.reduce((sum, { size }) => sum + size, 0);

@@ -20,12 +20,12 @@ export interface BlobStat {
 }
 
 export interface StatOptions {
-  /** Leaves out parts: for callers who would not send a blob that is there, and expect it to stay. */
-  readonly kept?: true | undefined;
-  /** Parts count, too, and stay as long as a hold goes on that the caller has begun. */
-  readonly held?: true | undefined;
-  /** Between nodes: a client relies on the answer. Leaves out what is being deleted, and a cache promises that the others stay. */
-  readonly reliedOn?: true | undefined;
+  /**
+   * What the caller will do with a blob that exists. A plain reader gives no intent.
+   *   - `keep`: it skips the upload and expects the blob to stay. Collectable blobs count as missing; a cache grants a lease.
+   *   - `hold`: it is about to reference the blob. Collectable blobs count, and stay until the caller's hold ends.
+   */
+  readonly intent?: 'keep' | 'hold' | undefined;
   /** Leaves out blobs that fewer nodes have. `failed_precondition` where blobs never are on so many. */
   readonly copiesMin?: number | undefined;
 }

@@ -11,7 +11,6 @@ import type {
   Durability,
   ListOptions,
   NamedBlob,
-  StatOptions,
   StoreUsage,
   WriteManyOptions,
   WriteOptions,
@@ -21,6 +20,7 @@ import { concatBytes } from '../base/bytes.js';
 import { type BlobHash, type Digest, toDigest } from '../base/digest.js';
 import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import type { ReplicaStatOptions } from '../base/replica-store.js';
 import { writeEach } from '../base/write-each.js';
 import type { CairnClient } from './cairn-client.js';
 
@@ -44,10 +44,10 @@ export class RemoteStore implements BlobStore {
 
   async stat(
     hashes: readonly BlobHash[],
-    { kept, held, reliedOn }: StatOptions = {},
+    { intent, reliedOn }: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    return this.#client.stat(hashes, { withoutParts: kept, asParts: held, reliedOn });
+    return this.#client.stat(hashes, { withoutParts: intent === 'keep', asParts: intent === 'hold', reliedOn });
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {

@@ -1,6 +1,7 @@
 // The nodes of a cluster as the metadata has them, and the commands that change that. Every node has all of them in memory, so any
 // node does for any command about any other.
 
+import { Listeners } from '../base/async/listeners.js';
 import { untilTrue } from '../base/async/until-true.js';
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -32,7 +33,7 @@ export interface NodesDeps {
 
 export class Nodes {
   readonly #deps: NodesDeps;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
   readonly #stopFollowing: () => void;
   #list: readonly ClusterNode[] = [];
   /** What `#list` was made from. */
@@ -55,8 +56,7 @@ export class Nodes {
 
   /** Calls back after every change of `list`. Returns a function that stops that. */
   onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   /** `no_node` while the node is in maintenance. */
@@ -194,7 +194,7 @@ export class Nodes {
         return { ...node, state: stateOf(row, maintained.has(nodeId)) };
       })
       .sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
-    for (const listener of this.#listeners) listener();
+    this.#listeners.emit();
   }
 }
 

@@ -1,6 +1,7 @@
 // A copy in memory of all rows under a prefix, which follows every change that any node makes. While it cannot, `isCurrent` is
 // false: whoever must not miss a change then does nothing that relies on the rows.
 
+import { Listeners } from '../base/async/listeners.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 import { keyName, prefixRange, textKey } from './keys.js';
@@ -21,7 +22,7 @@ export class FollowedRows {
   #rows = new Map<string, KeyValue>();
   #revision = 0;
   #isCurrent = false;
-  readonly #listeners = new Set<(changed?: readonly string[]) => void>();
+  readonly #listeners = new Listeners<[changed?: readonly string[] | undefined]>();
   #following: Promise<void> | undefined;
 
   private constructor(deps: FollowedRowsDeps) {
@@ -60,8 +61,7 @@ export class FollowedRows {
    * undefined: any of them may have. Returns a function that stops that.
    */
   onChange(listener: (changed?: readonly string[]) => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   async close(): Promise<void> {
@@ -113,7 +113,7 @@ export class FollowedRows {
 
   #changed(isCurrent: boolean, changed?: readonly string[]): void {
     this.#isCurrent = isCurrent;
-    for (const listener of this.#listeners) listener(changed);
+    this.#listeners.emit(changed);
   }
 }
 

@@ -6,6 +6,7 @@
 // After a crash the state is that of an entry that had been applied, at least the last one that was answered with a change.
 // `appliedIndex` says which; the entries after it must be applied again. After a failed write the state is as before.
 
+import { Listeners } from '../base/async/listeners.js';
 import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { EntryApplier, type KvEntry, type KvOutcome } from './apply-entries.js';
@@ -32,7 +33,7 @@ const firstState: StateRow = { revision: 1, compacted: 0, appliedIndex: 0 };
 export class KvState {
   readonly #db: RowDb;
   readonly #sweeper: Sweeper;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
   #state: StateRow;
   /** The first revision of the last write that changed anything, and the keys of the heads that it changed. */
   #lastWrite: { readonly from: number; readonly headKeys: readonly Uint8Array[] } | undefined;
@@ -154,8 +155,7 @@ export class KvState {
 
   /** Calls back after every change of the state, and when it is closed. Returns a function that stops that. */
   onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   async close(): Promise<void> {
@@ -184,7 +184,7 @@ export class KvState {
   }
 
   #notify(): void {
-    for (const listener of this.#listeners) listener();
+    this.#listeners.emit();
   }
 
   /** Reads an earlier revision. If it is not compacted once the snapshot is taken, the snapshot contains all of it. */

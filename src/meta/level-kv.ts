@@ -1,6 +1,7 @@
 // Metadata on this machine alone, in LevelDB. Transactions take effect in the order of the calls. Those that come while a
 // batch is being made durable wait for the next batch and share its sync. Reads do not wait: what was answered is there.
 
+import { Batcher, type Queued } from '../base/async/batcher.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { LevelDbOptions } from '../lib/leveldb/level-db.js';
@@ -40,19 +41,16 @@ export interface LevelKvOptions {
   readonly level?: LevelDbOptions;
 }
 
-interface Pending {
-  readonly command: KvCommand;
-  readonly bytes: number;
-  resolve(result: TxnResult | undefined): void;
-  reject(error: unknown): void;
-}
+type Pending = Queued<{ readonly command: KvCommand; readonly bytes: number }, TxnResult | undefined>;
 
 export class LevelKv implements KvStore {
   readonly #state: KvState;
   readonly #nodeId: string;
-  #queue: Pending[] = [];
+  readonly #batcher = new Batcher({
+    select: (queue: readonly Pending[]) => this.#select(queue),
+    run: (batch) => this.#apply(batch),
+  });
   #queuedBytes = 0;
-  #running: Promise<void> | undefined;
   #isClosed = false;
 
   constructor(state: KvState, nodeId: string) {
@@ -116,7 +114,7 @@ export class LevelKv implements KvStore {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#running;
+    await this.#batcher.idle();
     await this.#state.close();
   }
 
@@ -125,45 +123,29 @@ export class LevelKv implements KvStore {
     if (this.#queuedBytes + bytes > limits.kvQueueBytesMax) {
       throw new CairnError('overloaded', `${this.#queuedBytes} bytes wait to be written to the metadata`);
     }
-    return new Promise((resolve, reject) => {
-      this.#queue.push({ command, bytes, resolve, reject });
-      this.#queuedBytes += bytes;
-      this.#running ??= this.#run();
-    });
-  }
-
-  /** Never rejects. */
-  async #run(): Promise<void> {
-    // Calls made in the same turn still get into the first batch.
-    await Promise.resolve();
-    while (this.#queue.length > 0) await this.#apply(this.#take());
-    // In the same step as the last look at the queue: a call that came in between would wait for the next one.
-    this.#running = undefined;
+    this.#queuedBytes += bytes;
+    return this.#batcher.add({ command, bytes });
   }
 
   async #apply(batch: readonly Pending[]): Promise<void> {
     const first = this.#state.appliedIndex + 1;
-    const entries = batch.map(({ command }, i): KvEntry => ({ index: first + i, command }));
-    try {
-      const outcomes = await this.#state.apply(entries);
-      for (const [i, outcome] of outcomes.entries()) {
-        const { resolve, reject } = batch[i]!;
-        if (outcome instanceof CairnError) reject(outcome);
-        else resolve(outcome);
-      }
-      if (outcomes.length < batch.length) await this.#apply(batch.slice(outcomes.length));
-    } catch (error) {
-      for (const { reject } of batch) reject(error);
+    const entries = batch.map(({ request: { command } }, i): KvEntry => ({ index: first + i, command }));
+    const outcomes = await this.#state.apply(entries);
+    for (const [i, outcome] of outcomes.entries()) {
+      const { resolve, reject } = batch[i]!;
+      if (outcome instanceof CairnError) reject(outcome);
+      else resolve(outcome);
     }
+    if (outcomes.length < batch.length) await this.#apply(batch.slice(outcomes.length));
   }
 
-  #take(): Pending[] {
+  #select(queue: readonly Pending[]): Pending[] {
     let bytes = 0;
     let count = 0;
-    while (count < this.#queue.length && count < limits.kvBatchCountMax && bytes < limits.kvBatchBytesMax) {
-      bytes += this.#queue[count++]!.bytes;
+    while (count < queue.length && count < limits.kvBatchCountMax && bytes < limits.kvBatchBytesMax) {
+      bytes += queue[count++]!.request.bytes;
     }
     this.#queuedBytes -= bytes;
-    return this.#queue.splice(0, count);
+    return queue.slice(0, count);
   }
 }

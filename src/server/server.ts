@@ -5,6 +5,7 @@ import type { Accounts } from '../api/auth/accounts.js';
 import { createListener, type Listener } from '../api/listener/acceptor.js';
 import { isLoopback } from '../api/listener/origin-check.js';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
+import { deferred } from '../base/async/deferred.js';
 import { type Clock, systemClock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
@@ -84,10 +85,7 @@ export async function startServer(config: ServerConfig): Promise<RunningServer> 
     throw error;
   });
   const stopping: Stopping = { composition, ports, clock, tracing, doors: [] };
-  let fail = (_error: Error) => {};
-  const failed = new Promise<Error>((resolve) => {
-    fail = resolve;
-  });
+  const { promise: failed, resolve: fail } = deferred<Error>();
 
   let tls: OpenedTls | undefined;
   try {

@@ -241,7 +241,7 @@ class ModelRun {
       return kept && held?.collectable ? undefined : held?.digest.size;
     });
     const hashes = asked.map(({ hash }) => hash);
-    const stats = await this.#store.stat(hashes, { kept });
+    const stats = await this.#store.stat(hashes, { intent: kept && 'keep' });
     expect(stats.map((stat) => stat?.size)).toEqual(want);
     if (!this.subject.usage) return;
     const bytes = [...this.#model.values()].reduce((sum, { digest }) => sum + digest.size, 0);

@@ -110,7 +110,7 @@ export interface Contents {
 export async function contentsOf(store: BlobStore, kv: KvStore): Promise<Contents> {
   const blobs: string[] = [];
   for await (const { hash } of allBlobs(store)) {
-    const [kept] = await store.stat([hash], { kept: true });
+    const [kept] = await store.stat([hash], { intent: 'keep' });
     blobs.push(`${hashHex(hash)}${kept ? '' : ' part'}`);
   }
   const { items } = await kv.range(everyKey);

@@ -342,7 +342,7 @@ export class SimulatedBucket {
     const work = async (): Promise<boolean> => {
       if (what < 3) await store.write(bytes, { expect: digest });
       else if (what < 5) await store.delete([digest.hash]);
-      else if (what < 8) return (await store.stat([digest.hash], { kept: true }))[0] !== undefined;
+      else if (what < 8) return (await store.stat([digest.hash], { intent: 'keep' }))[0] !== undefined;
       else return this.#isReadable(store, digest, bytes);
       return true;
     };
@@ -433,7 +433,7 @@ export class SimulatedBucket {
   async #contentOf(store: BlobStore): Promise<string> {
     const there: string[] = [];
     for (const { digest, bytes } of this.#blobs) {
-      const [stat] = await store.stat([digest.hash], { kept: true });
+      const [stat] = await store.stat([digest.hash], { intent: 'keep' });
       const isReadable = await this.#isReadable(store, digest, bytes);
       if (isReadable !== (stat !== undefined)) throw new Error(`${hashHex(digest.hash)} is there, and cannot be read`);
       if (isReadable) there.push(hashHex(digest.hash).slice(0, 4));

@@ -370,7 +370,7 @@ export class SimulatedCluster {
       await store.delete([digest.hash]);
       blob.state = 'absent';
     } else if (what < 7) {
-      const [stat] = await store.stat([digest.hash], { kept: true });
+      const [stat] = await store.stat([digest.hash], { intent: 'keep' });
       if (stat !== undefined) blob.state = 'present';
     } else {
       await this.#read(blob, store);
@@ -477,7 +477,7 @@ export class SimulatedCluster {
     for (const digest of await store.list({ limit: 1000 })) {
       const [[bytes], [kept]] = await Promise.all([
         readEach(store, [digest]),
-        store.stat([digest.hash], { kept: true }),
+        store.stat([digest.hash], { intent: 'keep' }),
       ]);
       if (bytes !== undefined) await copy.write(bytes, { collectable: kept === undefined || undefined });
     }
@@ -553,7 +553,7 @@ export class SimulatedCluster {
 
   async isKeptAnywhere(blob: BlobHash): Promise<boolean> {
     const stores = [...this.machines.values()].filter(({ use }) => use === 'open').map(({ store }) => store);
-    const stats = await Promise.all(stores.map((store) => store.stat([blob], { kept: true })));
+    const stats = await Promise.all(stores.map((store) => store.stat([blob], { intent: 'keep' })));
     return stats.some(([stat]) => stat !== undefined);
   }
 

@@ -88,7 +88,7 @@ export class SimulatedNames {
   async #name({ retaining, holds, pins }: NamingNode): Promise<void> {
     const part = this.#random.pick(this.#parts);
     const { hash } = part.digest;
-    const isThere = async () => (await retaining.stat([hash], { held: true }))[0] !== undefined;
+    const isThere = async () => (await retaining.stat([hash], { intent: 'hold' }))[0] !== undefined;
     const isHeld = this.#random.chance(0.7);
     const end = isHeld ? holds.begin() : () => {};
     try {
@@ -151,7 +151,7 @@ export class SimulatedNames {
     for (const { digest } of this.#parts) {
       const hex = hashHex(digest.hash);
       // A client may not have heard that a name was stored.
-      const [kept] = await node.retaining.stat([digest.hash], { kept: true });
+      const [kept] = await node.retaining.stat([digest.hash], { intent: 'keep' });
       const isKept = kept !== undefined || (await this.#cluster.isKeptAnywhere?.(digest.hash));
       const isNeeded = stored.includes(hex) || isKept || (await node.retaining.referrersOf(digest.hash)) !== undefined;
       const isFound = await isReadable(node.retaining, digest.hash);

@@ -3,6 +3,7 @@
 // One hash takes 32 MiB and a good part of a second of one thread, so few run at once, few wait, and the rest are refused.
 
 import { type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
+import { Semaphore } from '../../base/async/semaphore.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
@@ -24,8 +25,7 @@ const hashPattern = /^\$scrypt\$ln=(?<logN>\d{1,2}),r=(?<r>\d{1,2}),p=(?<p>\d{1,
 export class PasswordHasher {
   readonly #random: Random;
   readonly #cost: PasswordCost;
-  readonly #waiting: (() => void)[] = [];
-  #running = 0;
+  readonly #hashing = new Semaphore(limits.passwordHashesConcurrencyMax);
   /** The hash that a password for an unknown account is compared with. */
   readonly #nobody: string;
 
@@ -49,25 +49,12 @@ export class PasswordHasher {
   }
 
   async #derive(password: string, salt: Uint8Array, { logN, r, p }: PasswordCost): Promise<Buffer> {
-    await this.#enter();
-    try {
-      const N = 2 ** logN;
-      // Node counts a little more memory than the blocks themselves.
-      return await deriveKey(password, salt, { N, r, p, maxmem: 128 * r * (N + p) + 1024 * 1024 });
-    } finally {
-      this.#running--;
-      this.#waiting.shift()?.();
+    if (this.#hashing.waitingCount >= limits.passwordHashesWaitingCountMax) {
+      throw new CairnError('overloaded', 'too many concurrent logins');
     }
-  }
-
-  async #enter(): Promise<void> {
-    if (this.#running >= limits.passwordHashesConcurrencyMax) {
-      if (this.#waiting.length >= limits.passwordHashesWaitingCountMax) {
-        throw new CairnError('overloaded', 'too many logins at once');
-      }
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    this.#running++;
+    const N = 2 ** logN;
+    // Node counts a little more memory than the blocks themselves.
+    return this.#hashing.run(() => deriveKey(password, salt, { N, r, p, maxmem: 128 * r * (N + p) + 1024 * 1024 }));
   }
 }
 

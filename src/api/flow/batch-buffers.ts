@@ -5,7 +5,7 @@
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
-import { giveBuffer, takeBuffer } from '../../base/node/buffer-pool.js';
+import { giveBuffer, takeBuffer } from '../../base/node/large-buffers.js';
 
 /** Uploads of this thread whose batches have grown. */
 let grown = 0;

@@ -17,9 +17,10 @@ type Deps = SmallGetDeps & Pick<ReadBlobDeps, 'store'>;
 
 /** More than the longest head, which stands right before the bytes. */
 const headRoom = 512;
-const wholeSpares = new BufferPool(headRoom + limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
+const wholeBytes = headRoom + limits.fastPathCopiedBytesMax;
+const wholeSpares = new BufferPool(wholeBytes * limits.fastPathPoolCountMax);
 const rangeRoom = headRoom + limits.promptReadBytesMax;
-const rangeSpares = new BufferPool(rangeRoom, Math.floor(limits.bufferPoolBytesMax / rangeRoom));
+const rangeSpares = new BufferPool(limits.bufferPoolBytesMax);
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 
@@ -31,7 +32,7 @@ export function answerPlainGet(deps: Deps, get: PlainGet, socket: Socket): boole
 
 function answerWhole(deps: Deps, get: PlainGet, socket: Socket): boolean {
   const started = deps.clock.monotonic();
-  const memory = wholeSpares.take();
+  const memory = wholeSpares.take(wholeBytes);
   const size = deps.store.readNow?.(get.hash, memory.subarray(headRoom));
   if (size === undefined) {
     wholeSpares.give(memory);
@@ -49,7 +50,7 @@ async function answerRange(deps: Deps, get: PlainGet, range: ByteRange, socket: 
   if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
   const handle = await store.open(get.hash).catch(() => undefined);
   if (handle === undefined) return false;
-  const memory = rangeSpares.take();
+  const memory = rangeSpares.take(rangeRoom);
   const body = await readInto(memory, handle, range).catch(() => undefined);
   await handle.close().catch(() => {});
   if (body === undefined) {

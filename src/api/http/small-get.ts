@@ -29,7 +29,7 @@ const plainPath = /^\/blobs\/([0-9a-f]{64})$/;
 const tellingHeaders = ['range', 'if-range', 'if-match', 'if-none-match', 'content-length', 'transfer-encoding'];
 /** As the router names it. */
 const method = 'GET /blobs/{hash}';
-const spares = new BufferPool(limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
+const spares = new BufferPool(limits.fastPathCopiedBytesMax * limits.fastPathPoolCountMax);
 
 /** Whether a GET of a blob with these headers gets the whole blob as it is. */
 export function asksForAll(headers: IncomingHttpHeaders): boolean {
@@ -73,7 +73,7 @@ export function answerSmallGet(deps: SmallGetDeps, request: NodeRequest, respons
   if (hex === undefined || socket === null || !asksForAll(headers)) return false;
 
   const started = clock.monotonic();
-  const memory = spares.take();
+  const memory = spares.take(limits.fastPathCopiedBytesMax);
   const size = store.readNow?.(parseHash(hex), memory);
   if (size === undefined) {
     spares.give(memory);

@@ -28,7 +28,7 @@ export async function putBlob(deps: WriteBlobDeps, exchange: Exchange, name: str
   refuseOtherThanWholeBlobs(exchange);
   const copiesMin = wantedReplicas(exchange);
   const until = keptUntil?.();
-  const [stat] = await store.stat([hash], { kept: true, copiesMin });
+  const [stat] = await store.stat([hash], { intent: 'keep', copiesMin });
   requireConditions(exchange, stat && blobTag(hash));
   if (stat !== undefined) {
     if (declared !== undefined && declared !== stat.size) {

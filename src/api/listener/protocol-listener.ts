@@ -7,8 +7,8 @@
 
 import { createServer as createHttp1Server, type Server as Http1Server } from 'node:http';
 import type { Socket } from 'node:net';
-
 import type { ByteBudget } from '../../base/async/byte-budget.js';
+import { deferred } from '../../base/async/deferred.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -170,10 +170,7 @@ export function createProtocolListener(deps: ProtocolListenerDeps): ProtocolList
   /** Each with a promise that resolves when it is over. */
   const lmofConnections = new Map<OtherConnection, Promise<void>>();
   let draining = false;
-  let onClosed = () => {};
-  const whenClosed = new Promise<void>((resolve) => {
-    onClosed = resolve;
-  });
+  const { promise: whenClosed, resolve: onClosed } = deferred();
   const checkClosed = () => {
     if (draining && !listener.isListening && sockets.size === 0) onClosed();
   };

@@ -17,11 +17,11 @@ export class CompleteTrees {
   }
 
   /** Whether the tree is complete; with `kept`, without parts. Calls `look` to find out when it is not known. */
-  async isComplete(root: BlobHash, look: () => Promise<boolean>, { kept }: StatOptions = {}): Promise<boolean> {
+  async isComplete(root: BlobHash, look: () => Promise<boolean>, { intent }: StatOptions = {}): Promise<boolean> {
     const before = this.deletedCount();
     if (before !== this.#deletedCount) this.#complete.clear();
     this.#deletedCount = before;
-    const key = `${kept ? 'kept' : ''}${hashKey(root)}`;
+    const key = `${intent === 'keep' ? 'kept' : ''}${hashKey(root)}`;
     if (this.#complete.has(key)) return true;
     if (!(await look())) return false;
     if (this.deletedCount() === before) this.#add(key);

@@ -26,8 +26,7 @@ export async function* missingTreeBlobs(
 ): AsyncGenerator<Digest, void, undefined> {
   const read = callNodes(store, signal);
   const nodes: NodeSource = async (hash) => {
-    const isReliedOn = reliance.kept || reliance.held;
-    if (isReliedOn && (await store.stat([hash], reliance))[0] === undefined) return undefined;
+    if (reliance.intent && (await store.stat([hash], reliance))[0] === undefined) return undefined;
     return read(hash).catch((error: unknown) => {
       if (errorCode(error) === 'corrupt') return undefined;
       throw error;

@@ -18,7 +18,7 @@ export async function refuseIncomplete(
   signal: AbortSignal,
 ): Promise<void> {
   const look = async () => {
-    for await (const { hash } of missingTreeBlobs(store, tree, { signal, held: true })) {
+    for await (const { hash } of missingTreeBlobs(store, tree, { signal, intent: 'hold' })) {
       throw new CairnError('failed_precondition', `the tree is not complete: its blob ${formatHash(hash)} is missing`);
     }
     return true;

@@ -1,39 +1,44 @@
-// Bounds how much work of one kind is under way. What finds no place waits for its turn.
+// A counting semaphore: limits how many tasks run concurrently. The others wait in first-in, first-out order.
 
 export class Semaphore {
-  #free: number;
+  #permits: number;
   readonly #waiting: (() => void)[] = [];
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
 
-  constructor(count: number) {
-    this.#free = count;
+  constructor(permits: number) {
+    this.#permits = permits;
   }
 
-  /** Runs the work when there is a place, and settles as it does. */
-  run<T>(work: () => Promise<T>): Promise<T> {
-    const running = this.#enter()
-      .then(work)
+  /** The number of tasks that wait for a permit. */
+  get waitingCount(): number {
+    return this.#waiting.length;
+  }
+
+  /** Runs the task once a permit is free, and settles with its outcome. */
+  run<T>(task: () => Promise<T>): Promise<T> {
+    const running = this.#acquire()
+      .then(task)
       .finally(() => {
-        this.#underWay.delete(running);
-        this.#leave();
+        this.#inFlight.delete(running);
+        this.#release();
       });
-    this.#underWay.add(running);
+    this.#inFlight.add(running);
     return running;
   }
 
-  /** Resolves when nothing is under way, and nothing waits. */
+  /** Resolves when no task is running or waiting. */
   async settled(): Promise<void> {
-    while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
+    while (this.#inFlight.size > 0) await Promise.allSettled(this.#inFlight);
   }
 
-  async #enter(): Promise<void> {
-    if (this.#free > 0) this.#free--;
+  async #acquire(): Promise<void> {
+    if (this.#permits > 0) this.#permits--;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  #leave(): void {
+  #release(): void {
     const next = this.#waiting.shift();
-    if (next === undefined) this.#free++;
+    if (next === undefined) this.#permits++;
     else next();
   }
 }

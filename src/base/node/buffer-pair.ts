@@ -3,7 +3,7 @@
 
 import { limits } from '../limits.js';
 import type { ByteRange } from '../range.js';
-import { giveBuffer, takeBuffer } from './buffer-pool.js';
+import { giveBuffer, takeBuffer } from './large-buffers.js';
 
 export class BufferPair {
   #last: Buffer | undefined;

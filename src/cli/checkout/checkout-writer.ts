@@ -6,11 +6,11 @@
 // all files (no connection, no space on the disk) ends the whole checkout.
 
 import { open } from 'node:fs/promises';
+import { TaskGroup } from '../../base/async/task-group.js';
 import { type Digest, hashHex } from '../../base/digest.js';
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { CairnClient } from '../../client/cairn-client.js';
-import { Slots } from '../../client/transport/slots.js';
 import type { FileItem } from '../../format/tree/tree-item.js';
 import { absent } from '../command/absent.js';
 import { formatPath } from '../terminal/format.js';
@@ -49,16 +49,16 @@ interface Equals {
 const failsAlone: ReadonlySet<ErrorCode> = new Set(['not_found', 'corrupt', 'failed_precondition', 'invalid_argument']);
 
 export class CheckoutWriter {
-  readonly #transfers: Slots;
+  readonly #transfers: TaskGroup;
   /** Batches handed to the worker threads. A transfer ends when its batch has a slot here. */
-  readonly #placing: Slots;
+  readonly #placing: TaskGroup;
   #batch = new Map<string, Equals>();
   #batchBytes = 0;
   #batchFiles = 0;
 
   constructor(private readonly deps: CheckoutWriterDeps) {
-    this.#transfers = new Slots(deps.concurrency);
-    this.#placing = new Slots(deps.workers.threads + 1);
+    this.#transfers = new TaskGroup(deps.concurrency);
+    this.#placing = new TaskGroup(deps.workers.threads + 1);
   }
 
   /** Resolves when there is room for more. Rejects with the error that ended the whole checkout. */

@@ -5,6 +5,7 @@
 // A blob that cannot be read, or that is refused, fails alone. An error that
 // concerns all blobs (no connection, no permission, no space) ends the whole run.
 
+import { TaskGroup } from '../../base/async/task-group.js';
 import type { BlobSource, NamedBlob } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
 import { type Digest, digestKey } from '../../base/digest.js';
@@ -14,7 +15,6 @@ import { checkSequence, digestArgument, isExactDigest, wrongType } from '../argu
 import { type ContentInput, sourceArgument } from '../content-argument.js';
 import type { UploadOptions } from '../transport/blob-connection.js';
 import { sourceError, toCairnError } from '../transport/error-codes.js';
-import { Slots } from '../transport/slots.js';
 import { type BlobPack, packBlobs, selectBlobs } from './blob-pack.js';
 
 export interface PutItem {
@@ -92,9 +92,9 @@ type Equals<Item> = readonly Item[];
 
 /** One run of `putMany`. */
 class Put<Item extends PutItem, Pack extends PutPack> {
-  readonly #groups = new Slots(limits.putGroupsInFlightCountMax);
+  readonly #groups = new TaskGroup(limits.putGroupsInFlightCountMax);
   /** Their number is asked for when something has to be sent: most runs of a sync send nothing. */
-  #transfers: Promise<Slots> | undefined;
+  #transfers: Promise<TaskGroup> | undefined;
   readonly #sum = { uploadedCount: 0, uploadedBytes: 0, presentCount: 0, presentBytes: 0, failedCount: 0 };
   #firstError: CairnError | undefined;
   /** Aborted by the first error that concerns all blobs; ends what is still under way. */
@@ -196,7 +196,7 @@ class Put<Item extends PutItem, Pack extends PutPack> {
   }
 
   async #transfer(work: () => Promise<void>): Promise<void> {
-    this.#transfers ??= this.calls.concurrency().then((count) => new Slots(count));
+    this.#transfers ??= this.calls.concurrency().then((count) => new TaskGroup(count));
     await (await this.#transfers).start(() => this.#endingAll(work()));
   }
 

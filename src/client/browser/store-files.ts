@@ -1,6 +1,7 @@
 // Stores files of a page by their chunks: those that the server has are not sent. So of an edited file only what has changed travels,
 // and whoever was interrupted begins anew and soon is where he was.
 
+import { TaskGroup } from '../../base/async/task-group.js';
 import { type BlobHash, type Digest, formatHash, toDigest } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -10,7 +11,6 @@ import { browserEngine } from '../../lib/blake3/browser-engine.js';
 import type { PutItem } from '../blobs/put-many.js';
 import type { ManagingClient } from '../managing-client.js';
 import { isBrokenConnection, sourceError, toCairnError } from '../transport/error-codes.js';
-import { Slots } from '../transport/slots.js';
 import type { FileClient } from './browser-file-client.js';
 import { fileChunks } from './file-chunks.js';
 
@@ -72,7 +72,7 @@ async function storeRound<File extends FileToStore>(
   { signal, onFile, onBytes }: StoreFilesOptions<File>,
 ): Promise<ReadonlyMap<File, CairnError>> {
   const incomplete = new Map<File, CairnError>();
-  const names = new Slots(limits.browserTransfersCount);
+  const names = new TaskGroup(limits.browserTransfersCount);
   const settle = (journey: Journey<File>) => {
     journey.left -= 1;
     if (journey.left > 0) return;

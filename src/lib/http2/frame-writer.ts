@@ -15,7 +15,7 @@ import {
   writeUint32,
 } from './protocol.js';
 
-const spares = new BufferPool(limits.frameBufferBytes, limits.frameBuffersSpareCountMax);
+const spares = new BufferPool(limits.frameBufferBytes * limits.frameBuffersSpareCountMax);
 
 /** With this a header block says that its encoder's table has no room (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);
@@ -141,7 +141,7 @@ export class FrameWriter {
   /** The buffer with room for so many bytes behind `#end`. */
   #reserve(bytes: number): Uint8Array {
     if (this.#end + bytes > limits.frameBufferBytes) this.#giveUpBuffer();
-    this.#buffer ??= spares.take();
+    this.#buffer ??= spares.take(limits.frameBufferBytes);
     return this.#buffer;
   }
 

@@ -19,7 +19,7 @@ import {
 const { blockBytes } = limits;
 
 /** For small records. Callers get copies of the bytes in these buffers. */
-const spares = new BufferPool(limits.pooledRecordBytes, limits.pooledRecordsCountMax);
+const spares = new BufferPool(limits.pooledRecordBytes * limits.pooledRecordsCountMax);
 
 /** What records are read from: a segment, or whatever else holds records. */
 export interface RecordSource {
@@ -81,7 +81,7 @@ export class RecordReader {
     const length = firstReadBytes(segment, offset, lengthHint);
     if (file.readNow === undefined || saltChecksum === undefined || length > limits.promptReadBytesMax)
       return undefined;
-    const lent = length <= limits.pooledRecordBytes ? spares.take() : undefined;
+    const lent = length <= limits.pooledRecordBytes ? spares.take(limits.pooledRecordBytes) : undefined;
     const bytes = lent?.subarray(0, length) ?? newBytes(length);
     const header = file.readNow(bytes, offset) === length ? wholeRecord(bytes, saltChecksum, offset) : undefined;
     if (header === undefined) {

@@ -4,6 +4,7 @@
 
 import { setMaxListeners } from 'node:events';
 import { join, resolve as resolvePath } from 'node:path';
+import { Listeners } from '../../base/async/listeners.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -73,8 +74,8 @@ const accountRows = prefixRange(textKey('auth/account/'));
 export class RaftNode implements PeerHost {
   readonly #deps: RaftNodeDeps;
   readonly #closing = new AbortController();
-  readonly #replacedListeners = new Set<() => void>();
-  readonly #cutOffListeners = new Set<() => void>();
+  readonly #replacedListeners = new Listeners();
+  readonly #cutOffListeners = new Listeners();
   #leaderlessTicks = 0;
   readonly #leader: LeaderCalls;
   /** Members that this node has heard of before the group's own state names them. */
@@ -172,7 +173,7 @@ export class RaftNode implements PeerHost {
         shelf: this.shelf,
         ...{ clock, makeSpace },
         onReplaced: () => {
-          for (const listener of this.#replacedListeners) listener();
+          this.#replacedListeners.emit();
         },
         onGroup: (group) => this.#links.keep(new Set(membersOf(group.configuration))),
         refuse: (group) => refuseNewer(group, options.name, this.#versionMax),
@@ -372,8 +373,7 @@ export class RaftNode implements PeerHost {
 
   /** Calls back when `state` has been replaced. Returns a function that stops that. */
   onReplaced(listener: () => void): () => void {
-    this.#replacedListeners.add(listener);
-    return () => this.#replacedListeners.delete(listener);
+    return this.#replacedListeners.add(listener);
   }
 
   /**
@@ -381,14 +381,13 @@ export class RaftNode implements PeerHost {
    * at once if it is so already. Returns a function that stops that.
    */
   onCutOff(listener: () => void): () => void {
-    this.#cutOffListeners.add(listener);
     if (this.#leaderlessTicks >= limits.raftCutOffTicks) listener();
-    return () => this.#cutOffListeners.delete(listener);
+    return this.#cutOffListeners.add(listener);
   }
 
   #countLeaderless(): void {
     this.#leaderlessTicks = this.#driver!.leader === nobody ? this.#leaderlessTicks + 1 : 0;
-    if (this.#leaderlessTicks === limits.raftCutOffTicks) for (const listener of this.#cutOffListeners) listener();
+    if (this.#leaderlessTicks === limits.raftCutOffTicks) this.#cutOffListeners.emit();
   }
 
   receive(message: Message): void {

@@ -163,7 +163,7 @@ export class ChunkWriter {
     try {
       // A small one is not worth the question: the store writes it only if it does not have it.
       const isSmall = digest.size <= limits.packedBlobBytesMax;
-      const [held] = isSmall ? [] : await store.stat([digest.hash], { held: true });
+      const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold' });
       if (held === undefined) await store.write(buffer.bytes, { expect: digest, collectable: true });
     } finally {
       buffer.clear();

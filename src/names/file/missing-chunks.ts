@@ -20,7 +20,7 @@ export async function refuseMissingChunks(
     if (node === undefined) throw deleted(hash);
     const chunks = 'chunks' in node ? node.chunks.map(({ digest }) => digest.hash) : [];
     const hashes = [hash, ...chunks];
-    const stats = await store.stat(hashes, { held: true });
+    const stats = await store.stat(hashes, { intent: 'hold' });
     const missing = new Map(hashes.filter((_, index) => stats[index] === undefined).map((one) => [hashKey(one), one]));
     for (const one of missing.values()) await storeAgain(store, one);
   }

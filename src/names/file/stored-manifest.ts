@@ -67,7 +67,7 @@ async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {
 async function refuseMissing(store: Store, blobs: readonly { hash: BlobHash; size?: number }[]): Promise<void> {
   const found = await store.stat(
     blobs.map(({ hash }) => hash),
-    { held: true },
+    { intent: 'hold' },
   );
   const missing = blobs.find(({ size }, index) => {
     const stat = found[index];

@@ -6,6 +6,7 @@
 // at them. Where one is taken, it tells by which file, and is made again. Where that meets a change by somebody else, the versions are
 // added one by one. The next ones do not wait for that, unless they would outrun one of these again and again.
 
+import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, nextTurn } from '../../base/clock.js';
@@ -55,17 +56,16 @@ export interface NewVersion {
  */
 export type Condition = (current: FileInfo | undefined) => void;
 
-interface Waiting {
-  readonly added: NewVersion;
-  resolve(info: FileInfo): void;
-  reject(error: unknown): void;
-}
+type Waiting = Queued<NewVersion, FileInfo>;
 
 export class VersionAdder {
   readonly #deps: VersionAdderDeps;
-  /** Needs no limit of its own: each belongs to a request. */
-  #waiting: Waiting[] = [];
-  #isAdding = false;
+  readonly #batcher = new Batcher({
+    select: distinctNames,
+    run: (batch) => this.#addBatch(batch),
+    // Versions that arrive in the same turn of the event loop share the first transaction.
+    schedule: nextTurn,
+  });
   /** Uploads of this process to the same name go one after the other, so that they do not force each other to read again. */
   readonly #names = new NameLocks();
   /** The same for rows of counts, at which uploads to different names may meet. */
@@ -87,13 +87,7 @@ export class VersionAdder {
     // Nor for blobs that have to be copied again. Later looks find them.
     const { deletedCount } = this.#deps.retention;
     await this.#refuseMissing(added);
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ added: { ...added, deletedCount }, resolve, reject });
-      if (this.#isAdding) return;
-      this.#isAdding = true;
-      // Those that come in the same turn of the event loop get into the first transaction.
-      nextTurn(() => void this.#addWaiting());
-    });
+    return this.#batcher.add({ ...added, deletedCount });
   }
 
   /** Fails if `add` would fail now, so that no client sends bytes in vain. */
@@ -101,33 +95,16 @@ export class VersionAdder {
     if (added.ifExists === 'fail' || added.when !== undefined) await this.#find(added);
   }
 
-  /** Never rejects. */
-  async #addWaiting(): Promise<void> {
-    while (this.#waiting.length > 0) {
-      await this.#outrun;
-      const taken = this.#take();
-      const groups: Promise<void>[] = [];
-      // New files that begin together are counted in one row, and each group has another.
-      let countsRow = this.#deps.random.bytes(1)[0]!;
-      for (let at = 0; at < taken.length; at += limits.versionsPerTxnCountMax) {
-        const idStart = toHex(Uint8Array.of(countsRow++));
-        groups.push(this.#addTogether(taken.slice(at, at + limits.versionsPerTxnCountMax), idStart));
-      }
-      await Promise.all(groups);
+  async #addBatch(batch: readonly Waiting[]): Promise<void> {
+    await this.#outrun;
+    const transactions: Promise<void>[] = [];
+    // The new files of one transaction share a row of counts, and each transaction uses a different row.
+    let countsRow = this.#deps.random.bytes(1)[0]!;
+    for (let at = 0; at < batch.length; at += limits.versionsPerTxnCountMax) {
+      const idStart = toHex(Uint8Array.of(countsRow++));
+      transactions.push(this.#addTogether(batch.slice(at, at + limits.versionsPerTxnCountMax), idStart));
     }
-    this.#isAdding = false;
-  }
-
-  /** In the order of the calls. Of those with the same name only the first. */
-  #take(): Waiting[] {
-    const taken = new Map<string, Waiting>();
-    this.#waiting = this.#waiting.filter((waiting) => {
-      const { name } = waiting.added;
-      if (taken.size === limits.versionsInFlightCountMax || taken.has(name)) return true;
-      taken.set(name, waiting);
-      return false;
-    });
-    return [...taken.values()];
+    await Promise.all(transactions);
   }
 
   /** As many as fit into a transaction. `idStart` begins the ids of new files. Never rejects. */
@@ -139,21 +116,21 @@ export class VersionAdder {
       one.reject(error);
     };
     const look = async () => {
-      await Promise.all([...open].map((one) => this.#refuseMissing(one.added).catch((error) => refuse(one, error))));
+      await Promise.all([...open].map((one) => this.#refuseMissing(one.request).catch((error) => refuse(one, error))));
     };
     const add = async (writer: RootWriter) => {
       const files = new Map<Waiting, FoundFile | undefined>();
       for (let tries = 0; tries < 2; tries++) {
         for (const one of open) {
           try {
-            refuseTaken(one.added, files.get(one));
+            refuseTaken(one.request, files.get(one));
           } catch (error) {
             refuse(one, error);
           }
         }
         const some = [...open];
         if (some.length === 0) return;
-        const versions = some.map((one) => this.#versionOf(one.added, files.get(one), idStart));
+        const versions = some.map((one) => this.#versionOf(one.request, files.get(one), idStart));
         const put = () => putVersions(this.#deps.kv, writer, versions);
         // Files that exist are counted in many rows, at which groups would meet.
         const { succeeded, found } = await (tries === 0 ? put() : this.#countsRows.hold('', put));
@@ -167,7 +144,7 @@ export class VersionAdder {
     };
     try {
       await this.#deps.retention.commitRoot(look, add);
-      for (const { added, resolve, reject } of open) this.#addAlone(added).then(resolve, reject);
+      for (const { request, resolve, reject } of open) this.#addAlone(request).then(resolve, reject);
     } catch (error) {
       for (const { reject } of open) reject(error);
     }
@@ -244,6 +221,16 @@ export class VersionAdder {
   #randomHex(bytes: number): string {
     return toHex(this.#deps.random.bytes(bytes));
   }
+}
+
+/** The first waiting version of each name, in the order of the calls. */
+function distinctNames(queue: readonly Waiting[]): Waiting[] {
+  const byName = new Map<string, Waiting>();
+  for (const waiting of queue) {
+    if (byName.size === limits.versionsInFlightCountMax) break;
+    if (!byName.has(waiting.request.name)) byName.set(waiting.request.name, waiting);
+  }
+  return [...byName.values()];
 }
 
 /** Throws if this file must not have the name, or none. */

@@ -33,7 +33,7 @@ export class LfsObjects {
     const [blob] = await findAliased(keyRecords, [oid]);
     if (blob === undefined) throw gone();
     const look = async () => {
-      const [stat] = await store.stat([blob.hash], { kept: true });
+      const [stat] = await store.stat([blob.hash], { intent: 'keep' });
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];

@@ -39,7 +39,7 @@ export class References {
   async set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
     const { store, retention, isShared } = this.deps;
     const look = async () => {
-      const [stat] = await store.stat([blob.hash], { held: true });
+      const [stat] = await store.stat([blob.hash], { intent: 'hold' });
       if (stat === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(blob.hash)}`);
     };
     const write = async () => this.#write(name, await findReference(this.deps.keyRecords, name), blob, details);

@@ -92,7 +92,7 @@ export class Sha256Store implements NamedBlobs {
     let overtakenBy: WriteResult | undefined;
     const lookForOther = async () => {
       await keyRecords.written(expect.hash, waiting.signal);
-      const [stored] = waiting.signal.aborted ? [] : await this.stat([expect.hash], { kept: true });
+      const [stored] = waiting.signal.aborted ? [] : await this.stat([expect.hash], { intent: 'keep' });
       if (stored === undefined || waiting.signal.aborted) return;
       overtakenBy = { digest: toDigest(expect.hash, stored.size), existed: true, durability };
       pieces.interrupt(new CairnError('already_exists', 'another upload was faster'));

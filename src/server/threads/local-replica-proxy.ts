@@ -6,7 +6,6 @@ import type {
   BlobStat,
   DeleteOptions,
   NamedBlob,
-  StatOptions,
   WriteManyOptions,
   WriteOptions,
   WriteResult,
@@ -14,6 +13,7 @@ import type {
 import { type BlobHash, toHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
+import type { ReplicaStatOptions } from '../../base/replica-store.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
 import { Leases, type SharedLeases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
@@ -53,7 +53,7 @@ export function ownStoreHandlers(
       writes.get(id)?.(written);
       writes.delete(id);
     },
-    ownStat: ({ hashes, options }: { hashes: BlobHash[]; options: StatOptions }) => own.stat(hashes, options),
+    ownStat: ({ hashes, options }: { hashes: BlobHash[]; options: ReplicaStatOptions }) => own.stat(hashes, options),
     ownDelete: ({ hashes, options }: { hashes: BlobHash[]; options: DeleteOptions }) => own.delete(hashes, options),
   };
 }
@@ -68,12 +68,15 @@ export class LocalReplicaProxy extends ForwardingStore {
     this.#numbers = numbers;
   }
 
-  override async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+  override async stat(
+    hashes: readonly BlobHash[],
+    options: ReplicaStatOptions = {},
+  ): Promise<(BlobStat | undefined)[]> {
     const { sweeps, leases } = this.#numbers;
     if (options.reliedOn && leases !== undefined) new Leases(leases).give(hashes);
     const stats = await super.stat(hashes, options);
     // A sweep that begins after this look sees what the caller was promised, or holds.
-    if (!(options.held || options.reliedOn) || Atomics.load(sweeps, 0) === 0) return stats;
+    if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(sweeps, 0) === 0) return stats;
     const found = stats.flatMap((stat, at) => (stat === undefined ? [] : [at]));
     const asked = found.map((at) => ownHash(hashes[at]!));
     const answers = await this.#owner.ask<(BlobStat | undefined)[]>('ownStat', { hashes: asked, options });

@@ -96,7 +96,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreReplicas(1, options);
     const { rows, heartbeat, fence } = this.#deps;
-    const concerned: Concerned = options.kept || options.held ? 'others' : 'readers';
+    const concerned: Concerned = options.intent ? 'others' : 'readers';
     if (concerned === 'others') fence.refuseSuperseded();
     if (!heartbeat.isValid && concerned === 'readers') await heartbeat.tryToRenew();
     for (let isCaughtUp = false; ; ) {
@@ -234,7 +234,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
     const row = this.#deps.rows.catalog.find(hash);
     const stopWaiting = this.#deps.commits.whenStored(hash, callback);
-    const isThere = row !== undefined && !isHidden(row, { kept: true });
+    const isThere = row !== undefined && !isHidden(row, { intent: 'keep' });
     const mayBeTold = this.#deps.heartbeat.isValid && this.#deps.order.leaving.holding([hash], 'others').length === 0;
     if (isThere && mayBeTold && !this.#deps.fence.isSuperseded) callback(toDigest(hash, row.size));
     return stopWaiting;

@@ -194,7 +194,7 @@ export class LocalStore implements BlobStore {
     this.#deps.quota?.want(hash);
     const row = this.#deps.catalog.find(hash);
     const stopWaiting = this.commits.whenStored(hash, callback);
-    if (row !== undefined && !isHidden(row, { kept: true })) callback(toDigest(hash, row.size));
+    if (row !== undefined && !isHidden(row, { intent: 'keep' })) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
@@ -285,14 +285,14 @@ export class LocalStore implements BlobStore {
   }
 
   /** `onChange` gets every change that concerns readers of the store's files. */
-  watch(onChange: (change: SharedChange) => void): void {
-    this.#deps.watchers.add(onChange);
+  watch(onChange: (change: SharedChange) => void): () => void {
+    return this.#deps.watchers.add(onChange);
   }
 
   /** Shares the store with another thread of this process. `onChange` gets every change that the thread must know of. */
   share(onChange: (change: SharedChange) => void): StoreShare {
-    const { catalog, directory, logDirectory, durability, reserve, watchers, files } = this.#deps;
-    this.watch(onChange);
+    const { catalog, directory, logDirectory, durability, reserve, files } = this.#deps;
+    const stopWatching = this.watch(onChange);
     const onMove = (shard: number, to: ShardBuffer) => onChange({ kind: 'moved', shard, to });
     const table = catalog.table.share(onMove);
     const temporaryPrefix = `thread${++this.#sharesCount}-`;
@@ -315,7 +315,7 @@ export class LocalStore implements BlobStore {
       deps: { directory, logDirectory, durability, table, isFull: reserve.isFull, temporaryPrefix },
       owner,
       async end() {
-        watchers.delete(onChange);
+        stopWatching();
         catalog.table.unshare(onMove);
         await Promise.allSettled([...commits]);
         await files.temporary.removeWithPrefix(temporaryPrefix);

@@ -48,12 +48,12 @@ export class MemoryStore implements BlobStore {
     if (this.#closed) throw new CairnError('unavailable', 'the store is closed');
   }
 
-  async stat(hashes: readonly BlobHash[], { kept, copiesMin }: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
+  async stat(hashes: readonly BlobHash[], { intent, copiesMin }: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     refuseMoreReplicas(1, { copiesMin });
     return hashes.map((hash) => {
       const held = this.#find(hash);
-      return held === undefined || (kept && held.collectable) ? undefined : { size: held.digest.size };
+      return held === undefined || (intent === 'keep' && held.collectable) ? undefined : { size: held.digest.size };
     });
   }
 

@@ -2,6 +2,7 @@
 // upkeep. Closing it brings the index up to date and saves the table, so that the next opening is fast.
 
 import { join } from 'node:path';
+import { Listeners } from '../../base/async/listeners.js';
 import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type CairnError, errorCode } from '../../base/errors.js';
@@ -53,7 +54,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
   await fs.makeDirectory(directory);
   const storeFile = await openStoreFile({ fs, directory, random });
   try {
-    const watchers = new Set<(change: SharedChange) => void>();
+    const watchers = new Listeners<[SharedChange]>();
     const reserve = await DiskReserve.open({
       fs,
       directory,
@@ -62,7 +63,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
         if (isFull) report('error', 'the disk is full: nothing new is stored until it has room', { directory });
         else report('info', 'the disk has room again', { directory });
         options.onFull?.(isFull);
-        for (const watcher of watchers) watcher({ kind: 'full', isFull });
+        watchers.emit({ kind: 'full', isFull });
       },
     });
     const files = await LargeFiles.open(fs, random, directory, () => reserve.refuseWhenFull());
@@ -75,7 +76,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       ...options,
       onRemoved: (segment: number) => {
         openFiles.forgetSegment(segment);
-        for (const watcher of watchers) watcher({ kind: 'segment-removed', segment });
+        watchers.emit({ kind: 'segment-removed', segment });
       },
       directory: logDirectory(directory),
       segmentBytesTarget: await segmentBytesFor(options),
@@ -113,7 +114,7 @@ interface Assembly {
   readonly openFiles: OpenLargeFiles;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
-  readonly watchers: Set<(change: SharedChange) => void>;
+  readonly watchers: Listeners<[SharedChange]>;
   readonly recovered: Recovered;
   readonly allow: (records: NewerRecords) => Promise<void>;
   readonly release: () => Promise<void>;

@@ -2,6 +2,7 @@
 // stores it looks for its blobs again when something was deleted since the first look. Other servers that have the same blobs are not held
 // up: when one of them has begun to delete, storing the root begins anew.
 
+import { deferred } from '../../base/async/deferred.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { type DeletionEpoch, EpochOver, type RootWriter } from './deletion-epoch.js';
@@ -79,16 +80,14 @@ export class GcBarrier {
     if (this.#heldUpCount === 0) return false;
     // Any others are found when all parts are looked at.
     const room = limits.gcCandidatesCountMax - this.#spared.size;
-    for (const collectable of parts.slice(0, room)) this.#spared.set(hashKey(collectable), collectable);
+    for (const hash of parts.slice(0, room)) this.#spared.set(hashKey(hash), hash);
     return true;
   }
 
   /** Deletes blobs while no root is being stored. */
   async deleting(work: () => Promise<void>): Promise<void> {
-    let release = () => {};
-    this.#held = new Promise((resolve) => {
-      release = resolve;
-    });
+    const { promise, resolve: release } = deferred();
+    this.#held = promise;
     await Promise.allSettled([...this.#underWay]);
     try {
       await work();

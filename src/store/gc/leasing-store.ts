@@ -36,8 +36,8 @@ export class LeasingStore extends ForwardingStore {
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     // Others only look, and do not rely on the answer.
-    if (options?.kept || options?.held) this.#leases?.give(hashes);
-    if (options?.held) holdParts(this.#holds, hashes);
+    if (options?.intent) this.#leases?.give(hashes);
+    if (options?.intent === 'hold') holdParts(this.#holds, hashes);
     return super.stat(hashes, options);
   }
 

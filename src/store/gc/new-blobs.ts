@@ -40,7 +40,7 @@ export class NewBlobs {
   async refuseDeleted(): Promise<void> {
     const { store, retention } = this.#deps;
     if (retention.deletedCount === this.#deletedCount) return;
-    const missing = (await store.stat(this.#stored, { held: true })).indexOf(undefined);
+    const missing = (await store.stat(this.#stored, { intent: 'hold' })).indexOf(undefined);
     if (missing < 0) return;
     throw new CairnError('conflict', `${formatHash(this.#stored[missing]!)} was deleted meanwhile: write it again`);
   }

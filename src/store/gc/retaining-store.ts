@@ -9,6 +9,7 @@
 // clients hold are swept around. Where other servers have the same blobs, nothing is deleted without their consent: see `shared-blobs.ts`.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { deferred } from '../../base/async/deferred.js';
 import type {
   BlobSource,
   BlobStat,
@@ -182,10 +183,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     if (unneeded.length === 0) return [];
     let deleted: BlobHash[] = [];
     await this.#turns.deleting(async () => {
-      let end = () => {};
-      const ended = new Promise<void>((resolve) => {
-        end = resolve;
-      });
+      const { promise: ended, resolve: end } = deferred();
       this.#sweep = { parts: new Set(unneeded.map(hashKey)), ended };
       try {
         const left = await this.#findUnreachable(unneeded, evicts);

@@ -39,7 +39,7 @@ export class ReadReportingStore extends ForwardingStore {
     this.#used = new Map();
     this.#cancel = undefined;
     // A blob that somebody relies on stays for a while. Nodes that do not answer go by what they know.
-    super.stat(used, { kept: true }).catch(() => {});
+    super.stat(used, { intent: 'keep' }).catch(() => {});
   }
 
   override close(): Promise<void> {

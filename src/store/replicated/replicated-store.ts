@@ -73,7 +73,7 @@ export class ReplicatedStore implements BlobStore {
 
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
-    const isReliedOn = options.kept || options.held || options.copiesMin;
+    const isReliedOn = options.intent || options.copiesMin;
     return isReliedOn ? findOnMost(this.#deps, hashes, options) : findAnywhere(this.#deps, hashes);
   }
 

@@ -1,10 +1,11 @@
 // A value that components follow. What several components need to know lives in a few of these.
 
 import { useLayoutEffect, useState } from 'preact/hooks';
+import { Listeners } from '../../base/async/listeners.js';
 
 export class Cell<T> {
   #value: T;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
 
   constructor(value: T) {
     this.#value = value;
@@ -17,13 +18,12 @@ export class Cell<T> {
   set value(value: T) {
     if (Object.is(value, this.#value)) return;
     this.#value = value;
-    for (const listener of [...this.#listeners]) listener();
+    this.#listeners.emit();
   }
 
   /** Returns the function that ends this. */
   onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 }
 

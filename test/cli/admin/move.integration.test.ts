@@ -48,7 +48,7 @@ it('takes a store into a bucket and back, with all its names', () =>
 /** Says to whoever only looks that nothing is there. */
 class ForgetfulStore extends MemoryStore {
   override async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
-    return options.kept || options.held ? super.stat(hashes, options) : hashes.map(() => undefined);
+    return options?.intent ? super.stat(hashes, options) : hashes.map(() => undefined);
   }
 }
 

@@ -14,7 +14,9 @@ class ScarceStore extends ForwardingStore {
 
   override async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     const stats = await super.stat(hashes, options);
-    return stats.map((stat, at) => (options?.held && this.scarce.has(hashHex(hashes[at]!)) ? undefined : stat));
+    return stats.map((stat, at) =>
+      options?.intent === 'hold' && this.scarce.has(hashHex(hashes[at]!)) ? undefined : stat,
+    );
   }
 
   override async write(source: BlobSource, options?: WriteOptions): Promise<WriteResult> {

@@ -52,7 +52,7 @@ it.each([10, 65_536, 300_000])('finds %i bytes by both names, and stores them on
   expect(await named.write(bytes, { expect: digest })).toMatchObject({ digest, existed: true });
   const own = await store.write(bytes);
   expect(own.existed).toBe(true);
-  expect(await named.stat([digest.hash, own.digest.hash], { kept: true })).toEqual([{ size }, undefined]);
+  expect(await named.stat([digest.hash, own.digest.hash], { intent: 'keep' })).toEqual([{ size }, undefined]);
   expect(Buffer.compare((await readAll(digest.hash))!, bytes)).toBe(0);
   expect(await store.usage()).toEqual({ blobs: before.blobs + 1, bytes: before.bytes + size });
 });
@@ -92,7 +92,7 @@ it('promises a blob to whoever finds it by its other name', async () => {
   const asked = new Sha256Store({ store: promising, keyRecords: store.keyRecords, durability: 'disk' });
   const { hash } = digestBlob(bytes);
   expect(leases.isRunning(hash)).toBe(false);
-  await asked.stat([digest.hash], { kept: true });
+  await asked.stat([digest.hash], { intent: 'keep' });
   expect(leases.isRunning(hash)).toBe(true);
 });
 

@@ -35,7 +35,7 @@ async function sync(
   const release = holds.begin();
   const blobs = (await blobsOf(contents)).map((bytes) => ({ digest: digestBlob(bytes), bytes }));
   const hashes = blobs.map(({ digest }) => digest.hash);
-  const stats = await store.stat(hashes, { held: true });
+  const stats = await store.stat(hashes, { intent: 'hold' });
   await pause();
   const answers = await store.writeMany(
     blobs.filter((_, index) => stats[index] === undefined),
@@ -90,7 +90,7 @@ it('lets go later what a sync has held that did not need it in the end', async (
   const { store, names, plain, holds, collector } = machine;
   const hashes = await sync(machine, 'docs', many);
   const release = holds.begin();
-  await store.stat(hashes, { held: true });
+  await store.stat(hashes, { intent: 'hold' });
   await names.remove('docs');
   await collector.collectAll();
   await expectAll(store, hashes);

@@ -24,7 +24,7 @@ async function writeAll(store: LocalStore, count: number, collectable?: true): P
 async function expectParts(store: LocalStore, parts: readonly BlobHash[], kept: readonly BlobHash[]): Promise<void> {
   const all = [...parts, ...kept];
   expect((await store.stat(all)).every((found) => found !== undefined)).toBe(true);
-  const asKept = await store.stat(all, { kept: true });
+  const asKept = await store.stat(all, { intent: 'keep' });
   expect(asKept.map((found) => found !== undefined)).toEqual(all.map((_, index) => index >= parts.length));
   const listed = await store.list({ collectableOnly: true, limit: 1000 });
   expect(listed.length).toBe(parts.length);

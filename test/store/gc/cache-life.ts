@@ -219,7 +219,7 @@ export class CacheLife {
   async #ask(): Promise<void> {
     const hashes = this.#contents.map(({ digest }) => digest.hash).filter(() => this.#random.chance(0.05));
     await this.#promising(hashes, async () =>
-      (await this.#machine.store.stat(hashes, { kept: true })).map((stat) => stat !== undefined),
+      (await this.#machine.store.stat(hashes, { intent: 'keep' })).map((stat) => stat !== undefined),
     );
   }
 
@@ -350,7 +350,7 @@ export class CacheLife {
     const collectable = this.#random.chance(0.5) ? true : undefined;
     const release = collectable ? holds.begin() : () => {};
     try {
-      const stats = await store.stat(hashes, collectable ? { held: true } : { kept: true });
+      const stats = await store.stat(hashes, collectable ? { intent: 'hold' } : { intent: 'keep' });
       const missing = sent.filter((_, index) => stats[index] === undefined);
       for (const result of await store.writeMany(missing, { collectable }))
         if (result instanceof CairnError) throw result;

@@ -51,7 +51,7 @@ it('keeps every promise, and takes nothing new when there is no room left', () =
     expect(errorCode(refused)).toBe('no_space');
     expect(String(refused)).toMatch(/try again in \d+ s/);
     expect(hashes.length).toBeGreaterThan(35);
-    expect((await store.stat(hashes, { kept: true })).every((stat) => stat !== undefined)).toBe(true);
+    expect((await store.stat(hashes, { intent: 'keep' })).every((stat) => stat !== undefined)).toBe(true);
     await expect(store.write(random.bytes(5 * mib))).rejects.toMatchObject({ code: 'too_large' });
     // The question above has renewed all of them.
     pass(keepSeconds - 1);
@@ -107,7 +107,7 @@ itRandom('never says that a blob is there which is gone before its time', 1, (ra
         const index = random.below(blobs.length);
         const hash = hashes[index];
         if (hash === undefined) return;
-        const [stat] = await store.stat([hash], { kept: true });
+        const [stat] = await store.stat([hash], { intent: 'keep' });
         if (stat !== undefined) promised.set(index, keepSeconds);
         else expect(promised.has(index)).toBe(false);
       },

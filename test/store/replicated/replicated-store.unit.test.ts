@@ -147,7 +147,7 @@ describe('a write', () => {
     const store = await openCluster();
     cluster.silent.add('c');
     expect(await codeOf(write(store))).toBe('replication_failed');
-    expect(await store.stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
     expect(await cluster.readBehind()).toEqual(['c/0']);
     expect(await store.stat([hash], { copiesMin: 3 })).toEqual([undefined]);
     cluster.silent.delete('c');
@@ -196,16 +196,16 @@ describe('a question', () => {
     const store = await openCluster();
     await cluster.stores.get('b')!.write(bytes);
     expect(await store.stat([hash])).toEqual([{ size: bytes.length }]);
-    expect(await store.stat([hash], { kept: true })).toEqual([undefined]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
   });
 
   it('notes who has missed a blob before that is relied on, as its writer may not have come to it', async () => {
     const store = await openCluster();
     for (const name of ['a', 'b']) await cluster.stores.get(name)!.write(bytes);
     cluster.cutOff.add('a');
-    expect(await store.stat([hash], { kept: true })).toEqual([undefined]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
     cluster.cutOff.clear();
-    expect(await store.stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });
 
@@ -214,11 +214,11 @@ describe('a question', () => {
     cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
     await store.write(bytes);
-    expect(await store.stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
     noteAfter(() => {
       cluster.placement = { bits: 0, groups: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
     });
-    expect(await store.stat([hash], { kept: true })).toEqual([undefined]);
+    expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
   });
 
   it('does not wait for a node that hangs, nor does a deletion', async () => {
@@ -227,7 +227,7 @@ describe('a question', () => {
     await store.write(bytes);
     cluster.hanging.add('c');
     expect(await store.stat([hash, unknown])).toEqual([{ size: bytes.length }, undefined]);
-    expect(await store.stat([hash, unknown], { kept: true })).toEqual([{ size: bytes.length }, undefined]);
+    expect(await store.stat([hash, unknown], { intent: 'keep' })).toEqual([{ size: bytes.length }, undefined]);
     expect(await store.delete([hash])).toEqual([true]);
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });

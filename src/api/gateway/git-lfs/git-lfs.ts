@@ -91,13 +91,13 @@ async function sizesOf(
   oids: readonly BlobHash[],
 ): Promise<(number | undefined)[]> {
   // The row of an object also keeps a blob that was stored again as a part.
-  const stats = await sha256.stat(oids, operation === 'upload' ? { kept: true } : { held: true });
+  const stats = await sha256.stat(oids, operation === 'upload' ? { intent: 'keep' } : { intent: 'hold' });
   const lookups = new Semaphore(limits.lfsLookupsCountMax);
   const sizeOf = async (oid: BlobHash, size: number | undefined) => {
     // Bytes that another client has stored may be evicted. Only an upload, which needs the right to write, records the object.
     if (operation === 'upload') return size !== undefined && (await lfsObjects.has(repository, oid)) ? size : undefined;
     if (size !== undefined || !(await lfsObjects.repairAlias(repository, oid))) return size;
-    return (await sha256.stat([oid], { held: true }))[0]?.size;
+    return (await sha256.stat([oid], { intent: 'hold' }))[0]?.size;
   };
   return allDone(oids.map((oid, index) => lookups.run(() => sizeOf(oid, stats[index]?.size))));
 }

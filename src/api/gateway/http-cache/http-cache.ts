@@ -84,7 +84,7 @@ export async function writeSha256(
 ): Promise<void> {
   const size = declaredBytes(exchange);
   const body = readBatches(exchange, size);
-  const [present] = await sha256.stat([hash], { kept: true });
+  const [present] = await sha256.stat([hash], { intent: 'keep' });
   if (present !== undefined) await consume(body);
   else await sha256.write(body, { expect: { hash, size }, signal: exchange.signal });
 }

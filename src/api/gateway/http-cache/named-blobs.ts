@@ -52,6 +52,6 @@ async function hasArchive(
   if (path === undefined) return true;
   const archive = await readReference(keyRecords, { ...folder, key: folder.key + path });
   if (archive === undefined) return false;
-  const [stat] = await blobs.stat([archive.blob.hash], { held: true });
+  const [stat] = await blobs.stat([archive.blob.hash], { intent: 'hold' });
   return stat !== undefined;
 }

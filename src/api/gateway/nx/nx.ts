@@ -35,7 +35,7 @@ export function nxRoutes(deps: GatewayDeps): Route[] {
         handle: (exchange, ...path) =>
           toldAs(exchange, 'permission_denied', 403, async () => {
             const reference = await readReference(deps.keyRecords, nameOf(path));
-            const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { held: true }) : [];
+            const [stat] = reference ? await deps.blobs.stat([reference.blob.hash], { intent: 'hold' }) : [];
             if (stat !== undefined) throw new CairnError('already_exists', 'this result is stored already');
             await writeValue(deps, exchange, nameOf(path));
             return { status: 200, headers: {} };

@@ -98,7 +98,7 @@ export async function hasOutputs(
     const slice = digests.slice(start, start + limits.lookupSliceCountMax);
     const stats = await store.stat(
       slice.map(({ hash }) => hash),
-      { kept: true },
+      { intent: 'keep' },
     );
     if (slice.some(({ size }, index) => stats[index]?.size !== size)) return false;
   }

@@ -59,7 +59,7 @@ export async function spliceBlob(
   refuseTooMany(chunkDigests.length, limits.remoteChunksCountMax, 'chunks');
   const digest = fromRemoteDigest(blobDigest);
   const store = storeFor(deps, digestFunction);
-  const [present] = await store.stat([digest.hash], { kept: true });
+  const [present] = await store.stat([digest.hash], { intent: 'keep' });
   if (present?.size !== digest.size) {
     // One chunk may be named many times, so a small request can stand for any size.
     if (digest.size > limits.remoteSplicedBytesMax) {

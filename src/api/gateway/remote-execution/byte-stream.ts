@@ -114,7 +114,7 @@ export async function storeUnlessPresent(
   signal: AbortSignal,
 ): Promise<WriteAnswer> {
   const store = storeFor(deps, digestFunction);
-  const [present] = await store.stat([digest.hash], { kept: true });
+  const [present] = await store.stat([digest.hash], { intent: 'keep' });
   if (present?.size !== digest.size) await orFinalRefusal(store.write(bytes, { expect: digest, signal }));
   // Clients expect different numbers for compressed bytes, but all know this one, which says that the blob is here.
   return { committedSize: isCompressed ? -1n : BigInt(digest.size) };

@@ -3,6 +3,7 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
+import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import {
   BlobService,
   type CheckDeleteRequest,
@@ -66,11 +67,11 @@ function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest):
 
 async function statBlobs({ store, scrub }: Deps, request: StatRequest, isLocal: boolean, signal: AbortSignal) {
   const hashes = hashesOf(request);
-  const stats = await store.stat(hashes, {
-    kept: request.withoutParts || undefined,
-    held: request.asParts || undefined,
+  const options: ReplicaStatOptions = {
+    intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
     reliedOn: request.reliedOn || undefined,
-  });
+  };
+  const stats = await store.stat(hashes, options);
   const items = await concurrently(hashes, limits.batchConcurrencyMax, signal, async (hash, index) => {
     const stat = stats[index];
     if (stat === undefined) return { hash };

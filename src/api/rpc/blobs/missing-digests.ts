@@ -73,7 +73,7 @@ export async function missingIndexes(
   signal: AbortSignal,
   { asParts, copiesMin }: MissingOptions = {},
 ): Promise<number[]> {
-  const reliance: StatOptions = { copiesMin: copiesMin || undefined, ...(asParts ? { held: true } : { kept: true }) };
+  const reliance: StatOptions = { copiesMin: copiesMin || undefined, intent: asParts ? 'hold' : 'keep' };
   refuseTooMany(asked.count, limits.digestsPerRequestCountMax, 'digests');
   // Slices that are looked up at once share one turn of the event loop.
   const sliceCount = Math.ceil(limits.lookupSliceCountMax / negotiateConcurrency);

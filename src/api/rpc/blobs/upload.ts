@@ -53,7 +53,7 @@ export async function writeUpload(
 ): Promise<Uploaded> {
   const until = keptUntil?.() ?? 0;
   // From here on a part is held, and so is the one that will be written.
-  await refuseWhenPresent(store, digest, { copiesMin, ...(collectable ? { held: true } : { kept: true }) });
+  await refuseWhenPresent(store, digest, { copiesMin, intent: collectable ? 'hold' : 'keep' });
   try {
     const { copies = 0 } = await store.write(chunks, { expect: digest, signal, collectable, copiesMin });
     return { committedSize: BigInt(digest.size), keptUntilMs: BigInt(until), copies };

@@ -179,8 +179,8 @@ export class LaneCall implements CallSignal {
   }
 
   /** Memory for all of a small answer, its envelope included; taken back when the answer has left. */
-  lendMemory(): Uint8Array {
-    this.#lent ??= this.#spares.take();
+  lendMemory(length: number): Uint8Array {
+    this.#lent ??= this.#spares.take(length);
     return this.#lent;
   }
 

@@ -44,7 +44,7 @@ function answerNow(
   { hash, size }: Digest,
 ): Uint8Array[] | undefined {
   if (size === 0 || size > limits.fastPathCopiedBytesMax) return undefined;
-  const envelope = call.lendMemory();
+  const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const start = writeHead(envelope, size, dataTag);
   // A blob of another size is not the one that was asked for.
   return store.readNow?.(hash, envelope.subarray(start)) === size ? [envelope.subarray(0, start + size)] : undefined;
@@ -73,7 +73,7 @@ export async function answerWithPart(
 
 /** The head and the bytes in one piece of memory: copying them costs less than sending two pieces. */
 async function oneEnvelope(call: LaneCall, handle: BlobHandle, range: ByteRange, tag: number): Promise<Uint8Array[]> {
-  const envelope = call.lendMemory();
+  const envelope = call.lendMemory(messageHeadBytesMax + limits.fastPathCopiedBytesMax);
   const bytes = range.end - range.start;
   const start = writeHead(envelope, bytes, tag);
   await readInto(envelope.subarray(start, start + bytes), handle, range);

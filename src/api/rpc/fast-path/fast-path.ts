@@ -95,7 +95,9 @@ export class FastPath {
   readonly #calls = new Map<LaneCall, LaneMethod>();
   #isChecking = false;
   readonly #memory = new MessageMemory();
-  readonly #spares = new BufferPool(messageHeadBytesMax + limits.fastPathCopiedBytesMax, limits.fastPathPoolCountMax);
+  readonly #spares = new BufferPool(
+    (messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax,
+  );
 
   constructor(deps: FastPathDeps) {
     this.#deps = deps;

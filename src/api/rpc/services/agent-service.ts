@@ -70,7 +70,7 @@ export function agentService(deps: AgentDeps & HoldPartsDeps): ServiceImpl<typeo
         limit: Math.min(limit || limits.listPageCountMax, limits.listPageCountMax),
       });
       const digests = last === undefined ? listed : listed.filter(({ hash }) => hashHex(hash) <= last);
-      const kept = await store.stat(hashesOf(digests), { kept: true });
+      const kept = await store.stat(hashesOf(digests), { intent: 'keep' });
       return { digests: digests.map(toDigestMessage), areParts: kept.map((stat) => stat === undefined) };
     },
     async verify(request, { signal }) {

@@ -43,7 +43,7 @@ async function addPin(deps: Deps, { name, hash }: AddPinRequest, { signal }: Han
   const look = async () => {
     // Also finds out whether the blob is still there.
     const kind = await pinnedKind(deps.store, blob);
-    const [found] = await deps.store.stat([blob], { held: true });
+    const [found] = await deps.store.stat([blob], { intent: 'hold' });
     if (found === undefined) throw new CairnError('not_found', `${formatHash(blob)} was deleted meanwhile`);
     if (kind === 'tree') await refuseIncomplete(deps, blob, signal);
     if (kind === 'file') await refuseMissingChunks(deps.store, { root: blob }, signal);

@@ -63,7 +63,7 @@ export function retentionService(deps: RetentionServiceDeps): ServiceImpl<typeof
     async explainBlob(request) {
       const hash = toHash(request.hash);
       const keptUntilMs = BigInt(deps.keptUntil?.() ?? 0);
-      const [[kept], handle] = await Promise.all([store.stat([hash], { kept: true }), store.open(hash)]);
+      const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
       await handle?.close();
       const neededBy = handle && (await deps.referrersOf(hash));
       return { present: handle !== undefined, kept: kept !== undefined, neededBy: neededBy ?? '', keptUntilMs };

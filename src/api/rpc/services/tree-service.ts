@@ -81,16 +81,16 @@ async function listChanges({ store }: Deps, request: DiffTreesRequest, context: 
 
 async function checkTree({ store, completeTrees }: Deps, { tree, asParts }: CheckTreeRequest, signal: AbortSignal) {
   const root = toHash(tree);
-  const kept = asParts ? undefined : true;
+  const intent = asParts ? undefined : 'keep';
   const missing = new Map<string, Digest>();
   const look = async () => {
-    for await (const digest of missingTreeBlobs(store, root, { signal, kept })) {
+    for await (const digest of missingTreeBlobs(store, root, { signal, intent })) {
       missing.set(digestKey(digest), digest);
       if (missing.size === limits.treeMissingCountMax) break;
     }
     return missing.size === 0;
   };
-  const complete = await (completeTrees === undefined ? look() : completeTrees.isComplete(root, look, { kept }));
+  const complete = await (completeTrees === undefined ? look() : completeTrees.isComplete(root, look, { intent }));
   return { complete, missing: [...missing.values()].map(toDigestMessage) };
 }
 

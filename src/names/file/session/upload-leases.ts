@@ -1,6 +1,7 @@
 // Lets only one request of this process at a time work on an upload session. A request that receives bytes
 // keeps its session. But if it has stalled, as a broken connection does, the next request interrupts it.
 
+import { deferred } from '../../../base/async/deferred.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import { changedByAnother } from './upload-writer.js';
@@ -59,7 +60,7 @@ export class UploadLeases {
   }
 
   #grant(uploadId: string): UploadLease {
-    const { promise: released, resolve } = promiseWithResolvers();
+    const { promise: released, resolve } = deferred();
     const held: Held = { lastMoved: this.#clock.monotonic(), interrupt: () => {}, interrupted: undefined, released };
     this.#held.set(uploadId, held);
     return {
@@ -76,12 +77,4 @@ export class UploadLeases {
       },
     };
   }
-}
-
-function promiseWithResolvers(): { promise: Promise<void>; resolve: () => void } {
-  let resolve = () => {};
-  const promise = new Promise<void>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
 }

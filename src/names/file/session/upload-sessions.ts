@@ -129,7 +129,7 @@ export class UploadSessions {
       throw noSize('chunk_size', partBytesMax);
     }
     await this.#catalog.checkNew({ name, ifExists });
-    await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { held: true });
+    await this.#storeFor({ copiesMin }).stat([emptyDigest.hash], { intent: 'hold' });
     const { kv, clock, random, chunking } = this.#deps;
     const uploadId = `u_${uniqueName(random)}`;
     const createdAt = clock.now();

@@ -1,5 +1,6 @@
 // Deletes blobs for callers of this node. What is asked for while a removal goes on waits, and goes together.
 
+import { Batcher, type Queued } from '../../../base/async/batcher.js';
 import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
@@ -11,12 +12,7 @@ import type { ObjectRows } from '../log/object-rows.js';
 import type { Garbage } from './dead-objects.js';
 import type { OpenRemoval, Removals } from './two-phase-delete.js';
 
-interface Deletion {
-  readonly hashes: readonly BlobHash[];
-  readonly options: DeleteOptions;
-  resolve(wereThere: boolean[]): void;
-  reject(error: unknown): void;
-}
+type Deletion = Queued<{ readonly hashes: readonly BlobHash[]; readonly options: DeleteOptions }, boolean[]>;
 
 export interface DeletionsDeps {
   readonly order: SharedOrder;
@@ -35,54 +31,29 @@ export interface PreparedDelete {
 
 export class Deletions {
   readonly #deps: DeletionsDeps;
-  #waiting: Deletion[] = [];
-  #isRunning = false;
+  readonly #batcher = new Batcher({
+    select: sameKind,
+    run: async (batch) => {
+      const deleted = await this.#deleteAll(batch);
+      // If several callers name the same blob, only the first learns that it existed.
+      for (const { request, resolve } of batch) resolve(request.hashes.map((hash) => deleted.delete(hashKey(hash))));
+    },
+  });
 
   constructor(deps: DeletionsDeps) {
     this.#deps = deps;
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions): Promise<boolean[]> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ hashes, options, resolve, reject });
-      if (!this.#isRunning) void this.#run();
-    });
-  }
-
-  /** Never rejects. */
-  async #run(): Promise<void> {
-    this.#isRunning = true;
-    // Others of the same turn come along.
-    await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      const batch = this.#take();
-      try {
-        const deleted = await this.#deleteAll(batch);
-        // Of several who want the same, the first has deleted it.
-        for (const { hashes, resolve } of batch) resolve(hashes.map((hash) => deleted.delete(hashKey(hash))));
-      } catch (error) {
-        for (const { reject } of batch) reject(error);
-      }
-    }
-    this.#isRunning = false;
-  }
-
-  /** Those that go together: all of one kind, or one that has to ask somebody. */
-  #take(): Deletion[] {
-    const [first, ...others] = this.#waiting as [Deletion, ...Deletion[]];
-    const isAlike = ({ options }: Deletion) =>
-      options.isHeld === undefined && options.collectableOnly === first.options.collectableOnly;
-    const batch = [first, ...(isAlike(first) ? others.filter(isAlike) : [])];
-    this.#waiting = this.#waiting.filter((deletion) => !batch.includes(deletion));
-    return batch;
+    return this.#batcher.add({ hashes, options });
   }
 
   /** Returns what was there, by `hashKey`. */
   async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
     const { order, removals } = this.#deps;
-    const { collectableOnly = false, isHeld } = batch[0]!.options;
+    const { collectableOnly = false, isHeld } = batch[0]!.request.options;
     await order.catchUp();
-    const wanted = new Map(batch.flatMap(({ hashes }) => hashes.map((hash) => [hashKey(hash), hash])));
+    const wanted = new Map(batch.flatMap(({ request }) => request.hashes.map((hash) => [hashKey(hash), hash])));
     const present = [...wanted.values()].filter((hash) => this.#isThere(hash, collectableOnly));
     const deleted = new Set<string>();
     for (let at = 0; at < present.length; at += limits.bucketDeleteBatchCountMax) {
@@ -140,6 +111,14 @@ export class Deletions {
       },
     };
   }
+}
+
+/** The first deletion, with all others of its kind. A deletion with an `isHeld` callback runs alone. */
+function sameKind(queue: readonly Deletion[]): Deletion[] {
+  const first = queue[0]!;
+  const isAlike = ({ request: { options } }: Deletion) =>
+    options.isHeld === undefined && options.collectableOnly === first.request.options.collectableOnly;
+  return isAlike(first) ? queue.filter(isAlike) : [first];
 }
 
 function termsOf(cause: DeletionCause): RemovalTerms {

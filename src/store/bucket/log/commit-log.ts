@@ -2,6 +2,7 @@
 // metadata is applied in one step. Contents of objects are fetched ahead, and applied in their turn.
 
 import { backoff } from '../../../base/async/backoff.js';
+import { Listeners } from '../../../base/async/listeners.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { type BlobHash, hashKey, hashLength, toHash } from '../../../base/digest.js';
@@ -69,7 +70,7 @@ export class SharedOrder {
   readonly #lost = new Map<string, ObjectRow>();
   /** Rows point into objects that are gone. */
   #isMistaken = false;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
   readonly #stopping = new AbortController();
   #applied = 0;
   #rosterRevision = 0;
@@ -244,12 +245,11 @@ export class SharedOrder {
 
   /** Returns a function that stops the calls. */
   #onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   #changed(): void {
-    for (const listener of [...this.#listeners]) listener();
+    this.#listeners.emit();
   }
 
   async #readAll(): Promise<{ readonly items: readonly KeyValue[]; readonly revision: number }> {

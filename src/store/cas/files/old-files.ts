@@ -1,5 +1,6 @@
 // What becomes of the file of a large blob that is deleted, or gets a new copy: no new reader opens it, and it is removed.
 
+import type { Listeners } from '../../../base/async/listeners.js';
 import type { Durability } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
@@ -18,7 +19,7 @@ export interface OldFilesDeps {
   readonly durability: Durability;
   readonly lagging: LaggingFiles;
   /** Called with each change that other threads must know of to read this store. */
-  readonly watchers: Set<(change: SharedChange) => void>;
+  readonly watchers: Listeners<[SharedChange]>;
 }
 
 /** The file that a large blob's record refers to; undefined if the record is damaged. A later opening sweeps the file then. */
@@ -44,7 +45,7 @@ export function closeForAll(
   { watchers, openFiles }: Pick<OldFilesDeps, 'watchers' | 'openFiles'>,
   hash: BlobHash,
 ): Promise<void> {
-  for (const watcher of watchers) watcher({ kind: 'large-blob-removed', hash });
+  watchers.emit({ kind: 'large-blob-removed', hash });
   return openFiles.forget(hash);
 }
 

@@ -106,8 +106,8 @@ export function hasFlags(words: Uint32Array, at: number, flags: number): boolean
 }
 
 /** The flags of rows that `stat` must take for absent. */
-export function hiddenFlags({ kept }: StatOptions): number {
-  return damagedFlag | noteFlag | (kept ? partFlag : 0);
+export function hiddenFlags({ intent }: StatOptions): number {
+  return damagedFlag | noteFlag | (intent === 'keep' ? partFlag : 0);
 }
 
 /** The row as somebody sees it who asks for a blob. */
@@ -116,8 +116,8 @@ export function unlessNote(row: BlobRow | undefined): BlobRow | undefined {
 }
 
 /** Whether `stat` must take the row for absent. */
-export function isHidden(row: BlobRow, { kept }: StatOptions): boolean {
-  return row.damaged === true || row.note === true || (kept === true && row.collectable === true);
+export function isHidden(row: BlobRow, { intent }: StatOptions): boolean {
+  return row.damaged === true || row.note === true || (intent === 'keep' && row.collectable === true);
 }
 
 export function copySlot(source: Uint32Array, from: number, target: Uint32Array, to: number): void {

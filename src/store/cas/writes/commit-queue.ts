@@ -1,23 +1,21 @@
 // Lets only one writer at a time commit a blob. Writers that have all its bytes meanwhile wait for that commit,
 // and share its success. Writers that are still receiving bytes are called back as soon as the blob is stored.
 
+import { type Deferred, deferred } from '../../../base/async/deferred.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 
 /** The end of a commit under way, as a promise only where somebody waits for it. */
 class CommitEnd {
-  #promise: Promise<void> | undefined;
-  #resolve: (() => void) | undefined;
+  #ended: Deferred<void> | undefined;
 
   get promise(): Promise<void> {
-    this.#promise ??= new Promise((resolve) => {
-      this.#resolve = resolve;
-    });
-    return this.#promise;
+    this.#ended ??= deferred();
+    return this.#ended.promise;
   }
 
   reach(): void {
-    this.#resolve?.();
+    this.#ended?.resolve();
   }
 }
 

@@ -1,5 +1,6 @@
 // The map of the cluster, as the rows of the metadata under `cluster/` have it.
 
+import { Listeners } from '../../../base/async/listeners.js';
 import type { NodeState } from '../../../cluster/cluster.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
 import { supportsTwoPhaseDelete } from '../delete/client-nodes.js';
@@ -32,14 +33,14 @@ export class FollowedMap implements ClusterMap {
   #reported: GroupsByNode = new Map();
   /** Rows have changed since they were read here. */
   #isStale = true;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new Listeners();
   readonly #stopFollowing: readonly (() => void)[];
 
   constructor(deps: FollowedMapDeps) {
     this.#deps = deps;
     const changed = () => {
       this.#isStale = true;
-      for (const listener of this.#listeners) listener();
+      this.#listeners.emit();
     };
     this.#stopFollowing = [deps.rows.onChange(changed), deps.nodes.onChange(changed)];
   }
@@ -117,8 +118,7 @@ export class FollowedMap implements ClusterMap {
   }
 
   onChange(listener: () => void): () => void {
-    this.#listeners.add(listener);
-    return () => this.#listeners.delete(listener);
+    return this.#listeners.add(listener);
   }
 
   close(): void {

@@ -1,10 +1,11 @@
 // Finds out whether blobs are there. Readers see a blob wherever it is; for callers who rely on the answer it is present when a majority
 // of its replicas has it. A blob is absent only if no majority can be hidden among the nodes that did not answer.
 
-import type { BlobStat, BlobStore, StatOptions } from '../../../base/blob-store.js';
+import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { ReplicaStore } from '../../../base/replica-store.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { copiesNeeded, type PlacementGroup, partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
@@ -98,7 +99,7 @@ export async function findOnMost(
 ): Promise<(BlobStat | undefined)[]> {
   const { map } = deps;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
-  const ask = (store: BlobStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
+  const ask = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
   // What this node lacks although it missed nothing is on no majority.
   const isKnownHere = (group: number) =>
     map.placement.groups[group]!.replicas.includes(map.self) && !map.isBehind(map.self, group);

@@ -11,6 +11,6 @@ export interface OpenCopy {
 
 /** Undefined when the store has no copy. The caller closes the handle. */
 export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
-  const [[kept], handle] = await Promise.all([store.stat([hash], { kept: true }), store.open(hash)]);
+  const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
   return handle && { handle, collectable: kept === undefined ? true : undefined };
 }

@@ -213,7 +213,7 @@ async function findKept(
     nodeIds.map(async (nodeId) => {
       const hashes = blobs.filter(({ holders }) => holders.includes(nodeId)).map(({ digest }) => digest.hash);
       if (hashes.length === 0) return;
-      const stats = await nodes.ask(nodeId, (store) => store.stat(hashes, { kept: true }));
+      const stats = await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' }));
       for (const [at, hash] of hashes.entries()) if (stats[at] !== undefined) kept.add(hashKey(hash));
     }),
   );
@@ -227,7 +227,7 @@ async function findKeptHere(
   kept: ReadonlySet<string>,
 ): Promise<BlobHash[]> {
   const hashes = blobs.map(({ digest }) => digest.hash).filter((hash) => !kept.has(hashKey(hash)));
-  const stats = await own.stat(hashes, { kept: true });
+  const stats = await own.stat(hashes, { intent: 'keep' });
   return hashes.filter((_, at) => stats[at] !== undefined);
 }
 
@@ -236,7 +236,7 @@ async function keepAll({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<v
   if (blobs.length === 0) return;
   const stats = await own.stat(
     blobs.map(({ digest }) => digest.hash),
-    { kept: true },
+    { intent: 'keep' },
   );
   for (const [at, { digest }] of blobs.entries()) {
     const handle = stats[at] === undefined ? await own.open(digest.hash) : undefined;

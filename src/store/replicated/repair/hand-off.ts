@@ -30,12 +30,12 @@ export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortS
     refuseWhenCanceled(signal);
     const hashes = window.map(({ digest }) => digest.hash);
     // What this node keeps for its own sake is not safe as a part of something.
-    const kept = await own.stat(hashes, { kept: true });
+    const kept = await own.stat(hashes, { intent: 'keep' });
     const answers = await Promise.all(
       others.map(async (nodeId) => ({
         nodeId,
         stats: hashes.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes)),
-        keptThere: kept.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { kept: true })),
+        keptThere: kept.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' })),
       })),
     );
     const held = window.map(({ digest }, at) => ({

@@ -28,7 +28,7 @@ export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: A
   const look = async (nodeId: string) => {
     try {
       const isWhole = await nodes.ask(nodeId, (store) => isWholeIn(store, hash, signal));
-      const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { kept: true })) : [];
+      const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { intent: 'keep' })) : [];
       if (kept !== undefined) standalone.add(nodeId);
       (isWhole ? whole : lacking).push(nodeId);
     } catch (error) {

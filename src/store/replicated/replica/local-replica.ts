@@ -2,6 +2,7 @@
 // sends it others has an old placement, and must learn the new one. Work that compares this store with others can record what is
 // written and deleted meanwhile. Blobs that are to be deleted everywhere are first condemned: see `sweeps.ts`.
 
+import { deferred } from '../../../base/async/deferred.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type {
   BlobSource,
@@ -9,7 +10,6 @@ import type {
   BlobStore,
   DeleteOptions,
   NamedBlob,
-  StatOptions,
   WriteManyOptions,
   WriteOptions,
   WriteResult,
@@ -20,6 +20,7 @@ import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { ForwardingStore } from '../../../base/forwarding-store.js';
 import { limits } from '../../../base/limits.js';
+import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import { writeAdmitted } from '../quorum/deferred-blobs.js';
@@ -140,10 +141,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     hashes: readonly BlobHash[],
     work: (blobs: ReadonlySet<string>) => Promise<T>,
   ): Promise<T> {
-    let end = () => {};
-    const ended = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: ended, resolve: end } = deferred();
     const deletion = { blobs: new Set(hashes.map(hashKey)), ended };
     this.#deletions.add(deletion);
     try {
@@ -157,7 +155,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
     if (this.#condemned.isFull) return [...blobs];
     this.#condemned.begin(sweep, cause);
-    const [stats, kept] = await Promise.all([this.store.stat(blobs), this.store.stat(blobs, { kept: true })]).catch(
+    const [stats, kept] = await Promise.all([this.store.stat(blobs), this.store.stat(blobs, { intent: 'keep' })]).catch(
       (error: unknown) => {
         this.#condemned.end(sweep);
         throw error;
@@ -199,10 +197,10 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return new Set(this.#writes.blobs.map(hashKey));
   }
 
-  override async stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
+  override async stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
     // A promise comes before the look, so that who deletes sees either that, or that nobody was told of the blob.
     if (options?.reliedOn) this.#leases?.give(hashes);
-    if (!options?.held && !options?.reliedOn) return super.stat(hashes, options);
+    if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
     await this.#condemned.decided(hashes);
     const stats = await super.stat(hashes, options);
     return stats.map((stat, at) => (this.#condemned.has(hashes[at]!) ? undefined : stat));

@@ -63,7 +63,7 @@ async function findPresent(
   expect: ExpectedBlob,
   { collectable, copiesMin }: WriteOptions,
 ): Promise<WriteResult | undefined> {
-  const reliance: StatOptions = collectable ? { held: true, copiesMin } : { kept: true, copiesMin };
+  const reliance: StatOptions = { intent: collectable ? 'hold' : 'keep', copiesMin };
   const [present] = await findOnMost(deps, [expect.hash], reliance).catch(() => []);
   if (present === undefined) return undefined;
   const digest = toDigest(expect.hash, present.size);

@@ -45,7 +45,7 @@ it.each([1, 2])('answers who has waited for a deletion, though nothing happens a
     const put = objects.put.bind(objects);
     let asked: Promise<unknown> | undefined;
     objects.put = (...object) => {
-      asked ??= Promise.all([store.open(hash), store.stat([hash], { kept: true })]);
+      asked ??= Promise.all([store.open(hash), store.stat([hash], { intent: 'keep' })]);
       return put(...object);
     };
     expect(await store.delete([hash])).toEqual([true]);

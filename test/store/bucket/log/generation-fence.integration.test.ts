@@ -46,7 +46,7 @@ it('deletes nothing of an idle deployment on the word of a copy of its metadata'
     expect([original.isSuperseded, copy.isSuperseded]).toEqual([false, true]);
     await expect(copy.write(random.bytes(10))).rejects.toMatchObject({ code: 'unavailable' });
     await expect(copy.delete([written.at(-1)!.hash])).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(copy.stat([written[0]!.hash], { kept: true })).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(copy.stat([written[0]!.hash], { intent: 'keep' })).rejects.toMatchObject({ code: 'unavailable' });
     await expect(copy.rebuild()).rejects.toMatchObject({ code: 'failed_precondition' });
     expect(needed.filter((name) => !nodes.objects.has(name))).toEqual([]);
     for (const digest of written) await readWhole(copy, digest);

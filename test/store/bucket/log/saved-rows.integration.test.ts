@@ -50,7 +50,7 @@ it('starts with what it knew, and learns what others have done since', async () 
       const digests = await store.list({ limit: 10_000 });
       const kept = await store.stat(
         digests.map(({ hash }) => hash),
-        { kept: true },
+        { intent: 'keep' },
       );
       return digests.map(({ hash }, i) => [Buffer.from(hash).toString('hex'), kept[i] !== undefined]);
     };

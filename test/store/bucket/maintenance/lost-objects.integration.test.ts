@@ -62,7 +62,7 @@ it.each([
     nodes.objects.set(name, bytes);
     expect(await store.scrub({})).toMatchObject({ blobs: 1, damaged: 0 });
     expect([store.difference.missing, store.damagedCount]).toEqual([0, 0]);
-    expect(await store.stat([blob.digest.hash], { kept: true })).toEqual([{ size: blob.digest.size }]);
+    expect(await store.stat([blob.digest.hash], { intent: 'keep' })).toEqual([{ size: blob.digest.size }]);
   }),
 );
 
@@ -122,7 +122,7 @@ it.each([
     await sleep(clock, 2 * limits.bucketLeaseMilliseconds);
     try {
       expect(await store.stat([digest.hash])).toEqual([{ size: digest.size }]);
-      expect(await store.stat([digest.hash], { kept: true }).catch((error) => error.code)).toEqual(relied);
+      expect(await store.stat([digest.hash], { intent: 'keep' }).catch((error) => error.code)).toEqual(relied);
     } finally {
       nodes.kv.txn = txn;
     }

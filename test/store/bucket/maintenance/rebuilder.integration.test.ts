@@ -127,7 +127,7 @@ it('forgets nothing that a client of another node stores at that moment', () =>
     const rebuilding = await nodes.start({ objects });
     expect(await rebuilding.rebuild()).toMatchObject({ lost: 1 });
     await storing;
-    expect(await other.stat([digest.hash], { kept: true })).toEqual([{ size: 100 }]);
+    expect(await other.stat([digest.hash], { intent: 'keep' })).toEqual([{ size: 100 }]);
   }));
 
 it('does not take for there what was deleted after the backup', () =>

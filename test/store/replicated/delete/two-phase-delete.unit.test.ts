@@ -94,7 +94,7 @@ it('deletes nothing while somebody who has clients does not answer', async () =>
   const { sweeps, collectable, nodes } = await begin();
   cluster.silent.add('c');
   await expect(sweeps.condemn([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
-  expect(await nodes.get('a')!.stat([collectable], { held: true })).toEqual([{ size: bytes.length }]);
+  expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
 });
 
 it('refuses an order that too few nodes can carry out, and leaves nothing behind', async () => {
@@ -103,7 +103,7 @@ it('refuses an order that too few nodes can carry out, and leaves nothing behind
   const { blobs, refused, end } = await sweeps.condemn([collectable], 'ordered');
   expect([blobs, refused?.get(hashKey(collectable))?.code]).toEqual([[], 'too_few_replicas']);
   await end([]);
-  expect(await nodes.get('a')!.stat([collectable], { held: true })).toEqual([{ size: bytes.length }]);
+  expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
   expect(await holders()).toEqual(names);
   expect(await cluster.readBehind()).toEqual([]);
 });
@@ -157,7 +157,7 @@ it('has who would rely on a part wait for the outcome', async () => {
   const { end } = await sweeps.condemn([collectable], 'unneeded');
   const asking = nodes
     .get('b')!
-    .stat([collectable], { held: true })
+    .stat([collectable], { intent: 'hold' })
     .then(([stat]) => order.push(stat === undefined ? 'missing' : 'there'));
   await new Promise(setImmediate);
   order.push('spared');
@@ -170,7 +170,7 @@ it('gives parts back when nothing is heard of the sweep, and has their nodes com
   const { clock, nodes, sweeps, collectable } = await begin();
   const { end } = await sweeps.condemn([collectable], 'unneeded');
   const isThere = async () => {
-    const asking = nodes.get('a')!.stat([collectable], { held: true });
+    const asking = nodes.get('a')!.stat([collectable], { intent: 'hold' });
     await new Promise(setImmediate);
     clock.advance(limits.pendingDeleteWaitMilliseconds);
     return (await asking)[0] !== undefined;

@@ -31,7 +31,7 @@ it('keeps for its own sake what any other node does', async () => {
   for (const store of [near!, far!]) await store.write(collectable!, { collectable: true });
   const own = await fill(cluster);
   const hashes = [missed, lacking, collectable].map((bytes) => digestBlob(bytes!).hash);
-  const kept = await own.stat(hashes, { kept: true });
+  const kept = await own.stat(hashes, { intent: 'keep' });
   expect(kept.map((stat) => stat !== undefined)).toEqual([true, true, false]);
   expect(await own.stat([hashes[2]!])).toEqual([{ size: collectable!.length }]);
   await cluster.close();
@@ -67,7 +67,7 @@ it('does not take for deleted what a lost writer has left on most nodes, once so
   await cluster.tombstones.record([hash], 'deleted');
   // Nobody has noted that d has missed it.
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
-  expect(await cluster.storeAt('c').stat([hash], { kept: true })).toEqual([{ size: bytes.length }]);
+  expect(await cluster.storeAt('c').stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
   await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
   await cluster.readBehind();
   cluster.down.add('b with a lost disk');
@@ -209,7 +209,7 @@ it('gives the others what it has from before it joins them', async () => {
   await fill(cluster, { hasOldBlobs: () => true });
   const hashes = [bytes, shared].map((each) => digestBlob(each).hash);
   for (const each of cluster.stores.values()) {
-    expect(await each.stat(hashes, { kept: true })).toEqual([{ size: bytes.length }, { size: shared.length }]);
+    expect(await each.stat(hashes, { intent: 'keep' })).toEqual([{ size: bytes.length }, { size: shared.length }]);
   }
   await cluster.close();
 });

@@ -12,7 +12,7 @@ it('has others keep for its own sake what they have as a part', async () => {
   await cluster.stores.get('a')!.write(bytes);
   await cluster.stores.get('b')!.write(bytes, { collectable: true });
   for await (const _ of leaveGroup(cluster.movePartsAt('a'), 0));
-  expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { kept: true })).toEqual([
+  expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { intent: 'keep' })).toEqual([
     { size: bytes.length },
   ]);
   await cluster.close();

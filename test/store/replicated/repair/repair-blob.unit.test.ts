@@ -58,7 +58,7 @@ const storeOf = (name: string) => cluster.stores.get(name) as DamagedStore;
 async function isKept(): Promise<(boolean | undefined)[]> {
   const stats = names.map(async (name) => {
     const [there] = await storeOf(name).stat([hash]);
-    const [kept] = await storeOf(name).stat([hash], { kept: true });
+    const [kept] = await storeOf(name).stat([hash], { intent: 'keep' });
     return there && kept !== undefined;
   });
   return Promise.all(stats);

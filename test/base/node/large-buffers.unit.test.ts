@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { BatchBuffers } from '../../../src/api/flow/batch-buffers.js';
 import { limits } from '../../../src/base/limits.js';
-import { giveBuffer, takeBuffer } from '../../../src/base/node/buffer-pool.js';
+import { giveBuffer, takeBuffer } from '../../../src/base/node/large-buffers.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
 it('hands out again what was given back, for any length that fits', () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Slots } from '../../../src/client/transport/slots.js';
+import { TaskGroup } from '../../../src/base/async/task-group.js';
 
 function deferred(): { promise: Promise<void>; resolve: () => void; reject: (error: Error) => void } {
   let resolve = () => {};
@@ -11,9 +11,9 @@ function deferred(): { promise: Promise<void>; resolve: () => void; reject: (err
   return { promise, resolve, reject };
 }
 
-describe('Slots', () => {
+describe('TaskGroup', () => {
   it('runs so many at once and no more, and drains', async () => {
-    const slots = new Slots(3);
+    const slots = new TaskGroup(3);
     let running = 0;
     let most = 0;
     let done = 0;
@@ -30,7 +30,7 @@ describe('Slots', () => {
   });
 
   it('starts nothing more after a failure, and tells it to everybody', async () => {
-    const slots = new Slots(1);
+    const slots = new TaskGroup(1);
     const first = deferred();
     await slots.start(() => first.promise);
     let started = false;
@@ -45,7 +45,7 @@ describe('Slots', () => {
   });
 
   it('drains only when all has ended, also after a failure', async () => {
-    const slots = new Slots(2);
+    const slots = new TaskGroup(2);
     const [bad, slow] = [deferred(), deferred()];
     await slots.start(() => bad.promise);
     await slots.start(() => slow.promise);

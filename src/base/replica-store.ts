@@ -1,0 +1,16 @@
+// The store of one replica, as the other nodes of a cluster call it. Clients use `BlobStore`.
+
+import type { BlobStat, BlobStore, StatOptions } from './blob-store.js';
+import type { BlobHash } from './digest.js';
+
+export interface ReplicaStatOptions extends StatOptions {
+  /**
+   * The calling node will tell a client that the blobs exist. The replica hides blobs that are prepared for deletion, and
+   * a cache grants a lease on the others.
+   */
+  readonly reliedOn?: true | undefined;
+}
+
+export interface ReplicaStore extends BlobStore {
+  stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]>;
+}
