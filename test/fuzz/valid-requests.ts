@@ -52,6 +52,7 @@ export function httpSamples({ fileId, manifest }: Fixtures): readonly Sample[] {
   return [
     ...['/', '/ui/{name}', '/docs/{name}', '/healthz', '/livez', '/metrics', '/api/v1/health', '/api/v1/openapi.json'],
     ...[
+      '/docs/{section}/{name}',
       '/blobs/{hash}',
       '/trees/{tree}.tar',
       '/trees/{tree}?depth=2',

@@ -2,13 +2,12 @@
 // depends on who asks, or on what is stored. Paths are relative, since a proxy may put a prefix in front of them.
 
 import { createHash } from 'node:crypto';
-import { CairnError } from '../../base/errors.js';
+import { documentRoutes, type ReadDocument } from './document-routes.js';
 import type { Route } from './router.js';
 
 export interface StartPageDeps {
   readonly version: string;
-  /** A document that came with this program, by its name; undefined when there is none. */
-  readDocument(name: string): Promise<Uint8Array | undefined>;
+  readonly readDocument: ReadDocument;
 }
 
 const style = `
@@ -38,10 +37,10 @@ const policy = [
 const links = [
   { path: 'healthz', name: 'Health', says: 'whether the server takes all work' },
   { path: 'api/v1/openapi.json', name: 'API description', says: 'files over HTTP, for programs (OpenAPI)' },
-  { path: 'docs/README.md', name: 'Introduction', says: 'what it does, and how to use it' },
-  { path: 'docs/COMMANDS.md', name: 'Commands', says: 'for a terminal' },
-  { path: 'docs/HTTP.md', name: 'HTTP', says: 'for curl and programs' },
-  { path: 'docs/OPERATING.md', name: 'Operation', says: 'for who runs the server' },
+  { path: 'docs/README.md', name: 'Manual', says: 'the index of all pages' },
+  { path: 'docs/start.md', name: 'Getting started', says: 'store a first blob, directory and file' },
+  { path: 'docs/guides/http.md', name: 'HTTP', says: 'for curl and programs' },
+  { path: 'docs/operating/deploy.md', name: 'Operating', says: 'how to run a server' },
 ] as const;
 
 function pageOf(version: string): string {
@@ -86,18 +85,6 @@ export function startPageRoutes({ version, readDocument }: StartPageDeps): Route
         },
       },
     },
-    {
-      path: '/docs/{name}',
-      methods: {
-        GET: {
-          need: 'public',
-          async handle(_exchange, name) {
-            const text = await readDocument(name!);
-            if (text === undefined) throw new CairnError('not_found', 'there is no such document');
-            return { status: 200, headers: { ...headers, 'content-type': 'text/plain; charset=utf-8' }, body: text };
-          },
-        },
-      },
-    },
+    ...documentRoutes(readDocument),
   ];
 }

@@ -44,13 +44,4 @@ describe('the page', () => {
     const { status, body } = await ask('h1', `${served.url}/`, { method, headers: { accept } });
     expect([status, JSON.parse(`${body}`).code]).toEqual([404, 'not_found']);
   });
-
-  it.each(['README.md', 'HTTP.md', 'BUILD-TOOLS.md'])('leads to the document %s', async (name) => {
-    const { status, body } = await ask('h1', `${served.url}/docs/${name}`);
-    expect([status, `${body}`.startsWith('# ')]).toEqual([200, true]);
-  });
-
-  it.each(['package.json', '..%2Fpackage.json', '%2e%2e', 'NONE.md', ''])('leads to no document %j', async (name) => {
-    expect((await ask('h1', `${served.url}/docs/${name}`)).status).toBe(404);
-  });
 });
