@@ -108,8 +108,6 @@ export interface ListOptions {
   readonly after?: BlobHash | undefined;
   readonly limit: number;
   readonly collectableOnly?: true | undefined;
-  /** Also what a write that failed has left on some nodes of a cluster. */
-  readonly everywhere?: true | undefined;
 }
 
 export interface StoreUsage {

@@ -23,7 +23,7 @@ import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { holdersOf, TwoPhaseDeletes } from '../../src/store/replicated/delete/two-phase-delete.js';
 import { FollowedMap } from '../../src/store/replicated/placement/followed-map.js';
-import { keyRecordStore, loseStore } from '../../src/store/replicated/placement/lost-store.js';
+import { loseStore, recordStoreId } from '../../src/store/replicated/placement/lost-store.js';
 import { partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
 import { PlacementController } from '../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../src/store/replicated/placement/placement-target.js';
@@ -164,7 +164,7 @@ export class SimulatedCluster {
     const onFailed = (error: unknown) => {
       if (!(error instanceof CairnError)) this.errors.push(error);
     };
-    await keyRecordStore(kv, self, `${machine.storeTurn}`);
+    await recordStoreId(kv, self, `${machine.storeTurn}`);
     machine.isKilled = false;
     const generation = await StoreGeneration.open({
       ...{ kv, clock, onFailed, clusterId: 'simulated', nodeId: self, storeId: `${machine.storeTurn}` },

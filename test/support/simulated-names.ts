@@ -8,6 +8,7 @@ import { hashHex } from '../../src/base/digest.js';
 import { CairnError, errorCode } from '../../src/base/errors.js';
 import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
+import type { ClusterListOptions } from '../../src/store/replicated/read/list-partitions.js';
 import type { SeededRandom } from './random.js';
 import { lossCodes, type SimulatedNode } from './simulated-cluster.js';
 
@@ -69,7 +70,8 @@ export class SimulatedNames {
   }
 
   async collect({ retaining }: NamingNode): Promise<void> {
-    const parts = await retaining.list({ collectableOnly: true, everywhere: true, limit: 1000 });
+    const options: ClusterListOptions = { collectableOnly: true, everywhere: true, limit: 1000 };
+    const parts = await retaining.list(options);
     this.deletedCount += (await retaining.sweep(parts.map(({ hash }) => hash))).length;
   }
 

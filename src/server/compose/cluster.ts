@@ -20,7 +20,7 @@ import { type TaskReport, Tasks } from '../../cluster/tasks.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import type { KvStore } from '../../meta/kv.js';
 import { readStoreId } from '../../store/cas/store-file.js';
-import { keyRecordStore } from '../../store/replicated/placement/lost-store.js';
+import { recordStoreId } from '../../store/replicated/placement/lost-store.js';
 import { placementKey } from '../../store/replicated/placement/placement.js';
 import { countStale } from '../../store/replicated/placement/stale-marks.js';
 import { StoreGeneration } from '../../store/replicated/placement/store-generation.js';
@@ -57,7 +57,7 @@ export async function openNodes(deps: OpenNodesDeps): Promise<OwnNode> {
   const hasBlobs = config.meta !== 'level' && config.bucket === undefined;
   let generation: StoreGeneration | undefined;
   if (hasBlobs && storeId !== undefined) {
-    if (await keyRecordStore(kv, config.nodeId, storeId)) {
+    if (await recordStoreId(kv, config.nodeId, storeId)) {
       logger.warn('this node has lost the blobs that it had: it gets copies from the others');
     }
     generation = await StoreGeneration.open({

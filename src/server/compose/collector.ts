@@ -24,6 +24,7 @@ export interface CollectorComposition {
   readonly background: BackgroundTime;
   readonly random: Random;
   readonly store: BlobStore;
+  readonly listCandidates: CollectorDeps['listCandidates'];
   readonly retaining: RetainingStore;
   readonly kv: KvStore;
   /** As in `OpenedStores`. */

@@ -90,6 +90,7 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   readonly clusterNotes: ClusterNotes;
   /** What references need, here or in the whole cluster. */
   readonly referenced: Pick<ReferencedBlobs, 'find'>;
+  readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
   readonly isCompared: boolean;
@@ -292,6 +293,8 @@ export async function composeCopies(deps: CopiesDeps): Promise<Replication> {
         ended.abort();
       };
     },
+    listCandidates: (options) =>
+      isReplicated ? replicated.list({ ...options, everywhere: true }) : alone.list(options),
     clusterNotes,
     keyRecords: () => clusterNotes.own,
     referenced: {

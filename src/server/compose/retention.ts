@@ -118,7 +118,10 @@ export async function composeRetention(deps: RetentionDeps): Promise<RetentionCo
     deps.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
   const isSuspended = () => guard.refusal !== undefined || (own instanceof BucketStore && own.isForgetful);
-  const collector = composeCollector({ ...deps, store: blobs, retaining, isSuspended }, guard);
+  const collector = composeCollector(
+    { ...deps, store: blobs, listCandidates: copies?.listCandidates, retaining, isSuspended },
+    guard,
+  );
   deps.monitor.add(collectionCheck(collector));
   closers.add(() => collector.close());
   return {

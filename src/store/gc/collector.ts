@@ -28,6 +28,8 @@ export interface Collected {
 
 export interface CollectorDeps {
   readonly store: Pick<BlobStore, 'list' | 'stat'>;
+  /** Lists the collectable blobs. By default `store.list`; a cluster also lists what failed writes left on single nodes. */
+  readonly listCandidates?: BlobStore['list'] | undefined;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
@@ -208,14 +210,14 @@ export class Collector {
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
-    const { store, witness } = this.#deps;
+    const { store, witness, listCandidates = (options) => store.list(options) } = this.#deps;
     const rest = this.#resting(restMax, signal);
     await witness.check(() => rest(false));
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
       const limit = limits.gcBatchCountMax;
-      const parts = await store.list({ collectableOnly: true, everywhere: true, after, limit });
+      const parts = await listCandidates({ collectableOnly: true, after, limit });
       collected = sum(collected, await this.#sweep(parts, rest));
       // In a large store this takes long, and who deletes something now wants the space soon.
       if (this.#ended.length > 0) collected = sum(collected, await this.#collectEnded(true, signal));

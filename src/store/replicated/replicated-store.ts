@@ -14,7 +14,6 @@ import type {
   BlobStat,
   BlobStore,
   DeleteOptions,
-  ListOptions,
   NamedBlob,
   StatOptions,
   StoreUsage,
@@ -37,7 +36,7 @@ import { readersOf } from './quorum/replica-set.js';
 import type { Tombstones } from './quorum/tombstones.js';
 import { resultAfter } from './quorum/write-outcome.js';
 import { findAnywhere, findOnMost } from './read/find-replicas.js';
-import { listGroups } from './read/list-partitions.js';
+import { type ClusterListOptions, listGroups } from './read/list-partitions.js';
 import { openNearest } from './read/open-nearest.js';
 import { NodeWrites } from './write/node-writes.js';
 import { spreadBlob, writeBlob } from './write/write-blob.js';
@@ -103,7 +102,7 @@ export class ReplicatedStore implements BlobStore {
     return this.#tracked(deleteCopies(this.#deps, hashes, options));
   }
 
-  async list(options: ListOptions): Promise<Digest[]> {
+  async list(options: ClusterListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
     return listGroups(this.#deps, (group) => readersOf(this.#deps, group), options);
   }

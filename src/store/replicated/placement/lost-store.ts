@@ -15,7 +15,7 @@ const storesPrefix = 'cluster/stores/';
  * To be called before the node looks at the placement, and before others can ask it for blobs. `storeId` names the store that it has
  * now. Returns whether that is another one than before.
  */
-export function keyRecordStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
+export function recordStoreId(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
   return changeStore(kv, nodeId, storeId);
 }
 

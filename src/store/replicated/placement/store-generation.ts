@@ -73,7 +73,7 @@ export class StoreGeneration {
     this.needsComparison = found !== undefined && (!found.isClean || found.generation > remembered);
   }
 
-  /** To be called after `keyRecordStore`, and before others can ask the node for blobs. Fails as the metadata does, but not on a full disk. */
+  /** To be called after `recordStoreId`, and before others can ask the node for blobs. Fails as the metadata does, but not on a full disk. */
   static async open(deps: StoreGenerationDeps): Promise<StoreGeneration> {
     const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(prefix + deps.nodeId))]);
     const found = record?.clusterId === deps.clusterId ? record : undefined;
@@ -159,7 +159,7 @@ export class StoreGeneration {
   }
 }
 
-/** 0 if the row is about another store, which `keyRecordStore` has dealt with. */
+/** 0 if the row is about another store, which `recordStoreId` has dealt with. */
 function rememberedIn(row: KeyValue | undefined, storeId: string): number {
   if (row === undefined) return 0;
   const { store, generation } = decodeJsonRow(row.value) as { readonly store: string; readonly generation: number };

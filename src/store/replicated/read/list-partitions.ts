@@ -9,6 +9,11 @@ import { lastBefore, partitionOf } from '../placement/placement.js';
 import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { canHide, type HidingPlaces } from '../quorum/replica-set.js';
 
+export interface ClusterListOptions extends ListOptions {
+  /** Also lists blobs that a failed write has left on fewer nodes than a quorum. */
+  readonly everywhere?: true | undefined;
+}
+
 export interface ListGroupsDeps {
   readonly map: HidingPlaces & Pick<ClusterMap, 'isUp'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
@@ -18,7 +23,7 @@ export interface ListGroupsDeps {
 export async function listGroups(
   { map, nodes }: ListGroupsDeps,
   readers: (group: number) => readonly string[],
-  { after, limit, collectableOnly, everywhere }: ListOptions,
+  { after, limit, collectableOnly, everywhere }: ClusterListOptions,
 ): Promise<Digest[]> {
   const { placement } = map;
   const found: Digest[] = [];
