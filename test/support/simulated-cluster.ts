@@ -22,6 +22,7 @@ import { LeasingStore } from '../../src/store/gc/leasing-store.js';
 import { Reachability } from '../../src/store/gc/reachability.js';
 import { RetainingStore } from '../../src/store/gc/retaining-store.js';
 import { holdersOf, TwoPhaseDeletes } from '../../src/store/replicated/delete/two-phase-delete.js';
+import { NodeStores } from '../../src/store/replicated/peers/node-stores.js';
 import { FollowedMap } from '../../src/store/replicated/placement/followed-map.js';
 import { loseStore, recordStoreId } from '../../src/store/replicated/placement/lost-store.js';
 import { partitionOf, placementKey } from '../../src/store/replicated/placement/placement.js';
@@ -29,7 +30,6 @@ import { PlacementController } from '../../src/store/replicated/placement/placem
 import type { DataNode } from '../../src/store/replicated/placement/placement-target.js';
 import { behindPrefix, StaleMarks } from '../../src/store/replicated/placement/stale-marks.js';
 import { type GenerationRecord, StoreGeneration } from '../../src/store/replicated/placement/store-generation.js';
-import { NodeStores } from '../../src/store/replicated/quorum/node-stores.js';
 import { Tombstones } from '../../src/store/replicated/quorum/tombstones.js';
 import { Rebalancer } from '../../src/store/replicated/repair/rebalancer.js';
 import type { DeleteParticipant } from '../../src/store/replicated/replica/delete-participant.js';

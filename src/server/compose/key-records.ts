@@ -11,9 +11,9 @@ import type { NodeKeyRecords } from '../../store/replicated/key-records/node-key
 import { PartitionKeyRecords } from '../../store/replicated/key-records/partition-key-records.js';
 import { ReplicaKeyRecords } from '../../store/replicated/key-records/replica-key-records.js';
 import { ReplicatedKeyRecords } from '../../store/replicated/key-records/replicated-key-records.js';
+import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { type ClusterMap, refuseWhenCutOff } from '../../store/replicated/placement/cluster-map.js';
 import type { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
-import { NodeStores } from '../../store/replicated/quorum/node-stores.js';
 
 export interface ClusterNotesDeps {
   /** This node's. */

@@ -13,13 +13,13 @@ import { type BlobHash, hashKey } from '../../../base/digest.js';
 import type { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
+import { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
 import { type Placement, partitionOf } from '../placement/placement.js';
 import type { Missed, StaleMarks } from '../placement/stale-marks.js';
 import { type Copies, type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
 import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
-import { NodeStores } from '../quorum/node-stores.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import type { DeleteParticipant, SweptBlobs } from '../replica/delete-participant.js';
 

@@ -4,10 +4,10 @@
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
 import type { KeyRecord, KeyRecordStore } from '../../../base/key-record-store.js';
+import { firstToSucceed } from '../peers/first-to-succeed.js';
+import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';
-import { firstToSucceed } from '../quorum/first-to-succeed.js';
-import type { NodeStores } from '../quorum/node-stores.js';
 import { readersOf } from '../quorum/replica-set.js';
 import type { NodeKeyRecords } from './node-key-records.js';
 import type { ReplicaKeyRecords } from './replica-key-records.js';

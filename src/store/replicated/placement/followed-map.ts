@@ -3,7 +3,7 @@
 import { Listeners } from '../../../base/async/listeners.js';
 import type { NodeState } from '../../../cluster/cluster.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
-import { supportsTwoPhaseDelete } from '../delete/client-nodes.js';
+import { supportsTwoPhaseDelete } from './client-nodes.js';
 import type { ClusterMap } from './cluster-map.js';
 import { holdsBlobs, writesTombstones } from './data-nodes.js';
 import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.js';

@@ -11,7 +11,7 @@ import { limits } from '../../../base/limits.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
 import { textKey } from '../../../meta/keys.js';
 import type { Compare, KvStore } from '../../../meta/kv.js';
-import { isSilence } from '../quorum/node-stores.js';
+import { isSilence } from '../peers/node-stores.js';
 import type { ClusterMap } from './cluster-map.js';
 import { encodeOutcome, movedKey } from './move-reports.js';
 import { decodePlacement, placementKey } from './placement.js';

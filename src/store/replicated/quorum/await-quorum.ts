@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
-import { tooSlow } from './node-stores.js';
+import { tooSlow } from '../peers/node-stores.js';
 
 export interface CopyAttempt<T> {
   readonly nodeId: string;

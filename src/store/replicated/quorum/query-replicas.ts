@@ -5,10 +5,10 @@ import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
+import { isSilence, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from './await-quorum.js';
-import { isSilence, type NodeStores } from './node-stores.js';
 
 export interface AskAboutDeps<Store = BlobStore> {
   readonly map: Pick<ClusterMap, 'placement'>;

@@ -1,11 +1,11 @@
 // Which nodes may have a blob, or a note, which are to get it, and which have missed that.
 
 import type { BlobHash } from '../../../base/digest.js';
+import type { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
 import { majority, type PlacementGroup, partitionOf } from '../placement/placement.js';
 import type { Missed } from '../placement/stale-marks.js';
 import type { Copies, Verdict } from './await-quorum.js';
-import type { NodeStores } from './node-stores.js';
 import { tooFew } from './write-outcome.js';
 
 interface ChooseNodesDeps {

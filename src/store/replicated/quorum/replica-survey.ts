@@ -3,9 +3,9 @@
 // deletion.
 
 import type { BlobHash } from '../../../base/digest.js';
+import type { NodeStores } from '../peers/node-stores.js';
 import { majority, type PlacementGroup } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import type { NodeStores } from './node-stores.js';
 
 export interface ReplicaSurveyDeps {
   readonly nodes: Pick<NodeStores, 'ask'>;

@@ -13,9 +13,9 @@ import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
+import { isSilence } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
-import { isSilence } from './node-stores.js';
 
 /** `deleted` by a user, or `collected` by garbage collection or eviction. */
 export type TombstoneKind = 'deleted' | 'collected';

@@ -2,10 +2,10 @@
 
 import type { WriteResult } from '../../../base/blob-store.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
+import { isSilence } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority, type PlacementGroup } from '../placement/placement.js';
 import type { Copies, Verdict } from './await-quorum.js';
-import { isSilence } from './node-stores.js';
 
 /** Whether so many of the replicas have the blob, or still can have it. */
 export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, failed }: Copies<unknown>): Verdict {

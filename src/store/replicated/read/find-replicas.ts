@@ -6,11 +6,11 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ReplicaStore } from '../../../base/replica-store.js';
+import { isSilence } from '../peers/node-stores.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { copiesNeeded, type PlacementGroup, partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { noteMissed, type Written } from '../quorum/mark-stale.js';
-import { isSilence } from '../quorum/node-stores.js';
 import { type Answers, askAbout } from '../quorum/query-replicas.js';
 import {
   canHide,

@@ -4,9 +4,9 @@
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
+import { isSilence } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
-import { isSilence } from '../quorum/node-stores.js';
 import {
   askReplica,
   type ReplicaState,

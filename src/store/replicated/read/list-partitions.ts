@@ -4,9 +4,9 @@
 import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import { isSilence, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';
-import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { canHide, type HidingPlaces } from '../quorum/replica-set.js';
 
 export interface ClusterListOptions extends ListOptions {

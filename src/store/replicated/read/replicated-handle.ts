@@ -5,8 +5,8 @@ import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
 import { assert, CairnError, errorCode } from '../../../base/errors.js';
 import type { ByteRange } from '../../../base/range.js';
-import { firstToSucceed } from '../quorum/first-to-succeed.js';
-import type { Hedges } from '../quorum/hedges.js';
+import { firstToSucceed } from '../peers/first-to-succeed.js';
+import type { Hedges } from '../peers/hedges.js';
 
 export interface ReplicatedHandleDeps {
   readonly self: string;

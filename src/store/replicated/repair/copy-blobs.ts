@@ -7,8 +7,8 @@ import { blobPieces } from '../../../base/blob-pieces.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import type { NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import type { NodeStores } from '../quorum/node-stores.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
 import type { HeldBlob } from './compare-partition.js';
 

@@ -5,10 +5,10 @@ import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type ChunkCondition, isWholeIn } from '../../../cluster/recovery.js';
+import { isSilence, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { isSilence, type NodeStores } from '../quorum/node-stores.js';
 import { openCopy } from '../read/open-replica.js';
 
 export interface RepairBlobDeps {

@@ -6,8 +6,8 @@ import { BatchedWrites } from '../../../base/batched-writes.js';
 import type { NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blob-store.js';
 import { nextTurn } from '../../../base/clock.js';
 import type { CairnError } from '../../../base/errors.js';
+import type { NodeStores } from '../peers/node-stores.js';
 import { isPutOff } from '../quorum/deferred-blobs.js';
-import type { NodeStores } from '../quorum/node-stores.js';
 
 export class NodeWrites {
   readonly #self: string;

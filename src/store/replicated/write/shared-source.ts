@@ -4,7 +4,7 @@
 import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
-import { tooSlow } from '../quorum/node-stores.js';
+import { tooSlow } from '../peers/node-stores.js';
 
 /** A process that was frozen finds its timer over, though nobody was slow. So the time is measured in parts, of which it costs one. */
 const patienceParts = 4;

@@ -9,8 +9,8 @@ import type { NodeKeyRecords } from '../../../../src/store/replicated/key-record
 import { PartitionKeyRecords } from '../../../../src/store/replicated/key-records/partition-key-records.js';
 import { ReplicaKeyRecords } from '../../../../src/store/replicated/key-records/replica-key-records.js';
 import { ReplicatedKeyRecords } from '../../../../src/store/replicated/key-records/replicated-key-records.js';
+import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import type { PlacementGroup } from '../../../../src/store/replicated/placement/placement.js';
-import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 import { MemoryNotes } from '../../../support/memory-notes.js';
 

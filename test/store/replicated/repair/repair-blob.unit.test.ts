@@ -8,7 +8,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { ForwardingStore } from '../../../../src/base/forwarding-store.js';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { MemoryStore } from '../../../../src/store/cas/memory-store.js';
-import { NodeStores } from '../../../../src/store/replicated/quorum/node-stores.js';
+import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.js';
 import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 

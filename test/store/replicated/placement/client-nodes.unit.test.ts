@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { clientNodes, supportsTwoPhaseDelete } from '../../../../src/store/replicated/delete/client-nodes.js';
+import { clientNodes, supportsTwoPhaseDelete } from '../../../../src/store/replicated/placement/client-nodes.js';
 
 const node = (nodeId: string, isOnline = true, capabilities = [supportsTwoPhaseDelete]) => ({
   nodeId,
