@@ -18,7 +18,7 @@ describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
       const client = connect(group.urls);
       try {
         const { page, complaints } = await openPage(browser, `${group.urlOf('master-1')}/#/cluster`);
-        await page.getByText('All nodes are well').waitFor();
+        await page.getByText('All nodes are healthy').waitFor();
         await group.kill('master-3');
         await page.getByText('the node is offline').waitFor();
         await page.locator('[data-node=master-3]').getByText('offline').waitFor();
@@ -26,8 +26,8 @@ describeWith('the cluster in Chromium', 'chromium', browserPath, (path) => {
         for (let count = 0; count < 20; count++) await client.put(random.bytes(1000));
         await page.getByText(/have a replica that lacks blobs/).waitFor();
         await group.start('master-3');
-        await page.getByText('All copies are there').waitFor();
-        await page.getByText('All nodes are well').waitFor();
+        await page.getByText('All data is fully replicated').waitFor();
+        await page.getByText('All nodes are healthy').waitFor();
         expect(complaints).toEqual([]);
       } finally {
         client.close();

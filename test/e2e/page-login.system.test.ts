@@ -59,7 +59,7 @@ describeWith('the web UI in Chromium', 'chromium', browserPath, (path) => {
           return !(await logInButton.isVisible());
         };
         const logIn = async (password: string) => {
-          await page.getByLabel('Account').fill('ann');
+          await page.getByLabel('User name').fill('ann');
           await page.getByLabel('Password').fill(password);
           await logInButton.click();
         };

@@ -53,7 +53,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         vi.useRealTimers();
         await writeFile(join(folder, 'plants.txt'), 'Beans, peas.');
         await writeFile(join(folder, 'plans/garden.txt'), 'Plant peas instead.');
-        await uploadFolder(page, folder, '31 B sent, 0 B were there already');
+        await uploadFolder(page, folder, '31 B sent, 0 B already stored');
 
         await page.getByRole('link', { name: 'notes' }).click();
         await page.getByRole('link', { name: 'plans' }).click();
@@ -139,10 +139,10 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await (await client.namedTrees()).set(name, (await client.tree(hash)).hash);
         await (await client.accounts()).addAccount({ name: 'ann', roles: ['admin'], password: 'correct horse' });
         const { page, complaints } = await openPage(browser, url);
-        await page.getByLabel('Account').fill('ann');
+        await page.getByLabel('User name').fill('ann');
         await page.getByLabel('Password').fill('wrong horse');
         await page.getByRole('button', { name: 'Log in' }).click();
-        await page.getByText('do not belong together').waitFor();
+        await page.getByText('Wrong user name or password').waitFor();
         await page.getByLabel('Password').fill('correct horse');
         await page.getByRole('button', { name: 'Log in' }).click();
         await page.getByText('Logged in as ann').waitFor();
@@ -157,7 +157,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
         await page.getByRole('link', { name, exact: true }).click();
         await page.getByRole('link', { name: film }).click();
         await asked;
-        await page.getByText('not checked against its digest').waitFor();
+        await page.getByText('not verified against its digest').waitFor();
         const [download] = await Promise.all([
           page.waitForEvent('download'),
           page.getByRole('button', { name: 'Download', exact: true }).click(),
@@ -184,7 +184,7 @@ describeWith('the page in Chromium', 'chromium', browserPath, (path) => {
           .setInputFiles({ name: 'b.txt', mimeType: 'text/plain', buffer: Buffer.from('b') });
         await page.getByText('1 file stored').waitFor();
         await page.getByRole('button', { name: 'Log out' }).click();
-        await page.getByLabel('Account').fill('ann');
+        await page.getByLabel('User name').fill('ann');
         await page.getByLabel('Password').fill('correct horse');
         await page.getByRole('button', { name: 'Log in' }).click();
         await page.getByRole('link', { name: 'b.txt' }).waitFor();

@@ -65,7 +65,7 @@ function Summary({ info, nodes, rebalance }: Look) {
   const { state = 'unknown', conditions = [] } = info.health ?? {};
   const [well, advice] = isAlone
     ? [texts.cluster.alone, texts.cluster.aloneAdvice]
-    : [texts.cluster.well, texts.cluster.mended];
+    : [texts.cluster.well, texts.cluster.replicated];
   return (
     <div class={info.isHealthy ? 'summary' : 'summary unwell'} role="status">
       <p>

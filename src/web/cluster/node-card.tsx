@@ -43,7 +43,7 @@ export function NodeCard({ node, isSteward, onChanged }: NodeCardProps) {
       <p class="quiet">
         {texts.list([
           ...roles.map((role) => texts.cluster.roleNames[role]),
-          ...(isSteward ? [texts.cluster.steward] : []),
+          ...(isSteward ? [texts.cluster.coordinator] : []),
         ])}
       </p>
       {may('admin') && (

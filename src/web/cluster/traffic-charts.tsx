@@ -48,7 +48,7 @@ export function TrafficCharts() {
       <h2>
         {texts.cluster.traffic} <span class="quiet">{texts.cluster.lastMinutes}</span>
       </h2>
-      {now === undefined ? <p class="quiet">{texts.cluster.gathering}</p> : <div class="charts">{charts}</div>}
+      {now === undefined ? <p class="quiet">{texts.cluster.collecting}</p> : <div class="charts">{charts}</div>}
     </section>
   );
 

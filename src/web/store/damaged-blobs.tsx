@@ -35,7 +35,7 @@ export function DamagedBlobs() {
               </a>
             </td>
             <td class="number">{format.bytes(digest.size)}</td>
-            <td>{texts.blobs.neededBy(neededBy ?? '')}</td>
+            <td>{texts.blobs.referencedBy(neededBy ?? '')}</td>
           </>
         )}
         empty={null}

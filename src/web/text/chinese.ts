@@ -1,4 +1,4 @@
-// All that the page says, in Chinese.
+// The web UI's Chinese strings.
 
 import { chineseReason } from './chinese-reason.js';
 import type { Texts } from './english.js';
@@ -44,10 +44,10 @@ export const chinese: Texts = {
   kind: '类型',
 
   login: {
-    name: '账户',
+    name: '用户名',
     password: '密码',
     submit: '登录',
-    wrong: '账户或密码不正确。',
+    wrong: '用户名或密码不正确。',
     ended: '登录已失效。重新登录后可从原处继续。',
     out: '退出登录',
     as: (name) => `已登录：${name}`,
@@ -147,10 +147,10 @@ export const chinese: Texts = {
     checkedSince: '上次检查',
     notChecked: '尚未检查',
     keptBy: '保留原因',
-    neededBy: chineseReason,
+    referencedBy: chineseReason,
     keptAlone: '单独存入，保留到被删除为止',
     keptByNothing: '无：下次回收时删除',
-    keptUntil: '承诺保留到',
+    keptUntil: '租约到期时间',
     deleteTitle: '删除此数据块？',
     deleteText: '无法恢复。如有文件、目录树或固定项需要它，服务器会拒绝。',
   },
@@ -185,7 +185,7 @@ export const chinese: Texts = {
     aloneAdvice: '它自己保存所有数据块。多台服务器可以互相保存副本。',
     unwell: { degraded: '请求正常，但有问题需要处理', unknown: '状态不完全可知', failing: '部分请求失败' },
     states: { degraded: '降级', unknown: '未知', failing: '故障' },
-    mended: '所有副本齐全。',
+    replicated: '所有副本齐全。',
     noZone: '未设区域',
     used: '已用',
     statuses: {
@@ -196,9 +196,9 @@ export const chinese: Texts = {
       draining: '迁出中',
     },
     roleNames: { master: '元数据', data: '数据块' },
-    steward: '负责照看其他节点',
-    maintenanceOn: '停止接受新内容',
-    maintenanceOff: '重新接受新内容',
+    coordinator: '协调节点',
+    maintenanceOn: '进入维护',
+    maintenanceOff: '退出维护',
     moving: '重新均衡',
     moved: (done, all) => `已移动 ${done} / ${all} 个数据块`,
     group: 'Raft 组',
@@ -209,11 +209,11 @@ export const chinese: Texts = {
     received: '接收',
     sent: '发送',
     calls: '调用',
-    latency: '半数调用耗时低于',
-    latency95: '95% 的调用耗时低于',
+    latency: '延迟中位数',
+    latency95: 'P95 延迟',
     found: { blobs: '数据块命中率', keys: '构建工具键命中率', cache: '本地缓存命中率' },
     perSecond: (value) => `${value}/秒`,
-    gathering: '正在收集…',
+    collecting: '正在收集…',
     lastMinutes: '最近五分钟',
   },
 
