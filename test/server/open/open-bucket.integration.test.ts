@@ -14,7 +14,7 @@ import type { Finding } from '../../../src/server/offline/fsck/finding.js';
 import { fsck } from '../../../src/server/offline/fsck/fsck.js';
 import { fsckBucket } from '../../../src/server/offline/fsck/fsck-bucket.js';
 import { rebuildBucket, rebuildIndex } from '../../../src/server/offline/rebuild.js';
-import { keyRecordStore } from '../../../src/store/replicated/placement/lost-store.js';
+import { recordStoreId } from '../../../src/store/replicated/placement/lost-store.js';
 import { withDirectory } from '../../support/local-store.js';
 import { MemoryObjectStore } from '../../support/memory-object-store.js';
 import { seededRandom } from '../../support/random.js';
@@ -84,7 +84,7 @@ it('refuses buckets, metadata and directories that do not belong together', () =
     const four = join(directory, 'four');
     await mkdir(four);
     const kv = await LevelKv.open({ directory: join(four, 'meta'), nodeId: 'test' });
-    await keyRecordStore(kv, 'other', 'a store');
+    await recordStoreId(kv, 'other', 'a store');
     await kv.close();
     expect(await codeOf(inBucket(four, new Map()))).toBe('failed_precondition');
   }));

@@ -352,9 +352,10 @@ it('lists what a failed write has left on some nodes for whoever cleans up', asy
   const store = await openCluster();
   await cluster.stores.get('c')!.write(bytes);
   expect(await store.list({ limit: 1 })).toEqual([]);
-  expect(await store.list({ limit: 1, everywhere: true })).toEqual([digestBlob(bytes)]);
+  const withStrays = { limit: 1, everywhere: true } as const;
+  expect(await store.list(withStrays)).toEqual([digestBlob(bytes)]);
   for (const nodeId of ['a', 'b']) cluster.silent.add(nodeId);
-  expect(await store.list({ limit: 1, everywhere: true })).toEqual([digestBlob(bytes)]);
+  expect(await store.list(withStrays)).toEqual([digestBlob(bytes)]);
 });
 
 it('estimates how much there is without a node that is away', async () => {
