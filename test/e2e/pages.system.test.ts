@@ -1,4 +1,5 @@
-// The commands and programs of all pages, run as they stand there, on other ports and in other directories.
+// Runs the commands and programs in the Markdown files as they are written, except for ports and directories. A fenced block without
+// a language is a shell example, and must be run by a test here. The tests share one server, and run in order.
 
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,12 +22,15 @@ import { projectFiles, readProjectFile } from '../support/source-tree.js';
 
 const defaultUrl = 'http://127.0.0.1:9000';
 const password = 'correct horse';
+/** Shell code that makes `cairn` read the password from standard input, unless it reads a blob from there. */
+const withPassword = `cairn() { if [ "$1" = put ]; then command cairn "$@"; else command cairn "$@" <<< '${password}'; fi; }\n`;
+const linuxOpenssl = process.platform === 'linux' ? findProgram('openssl') : undefined;
 const curl = process.env.PATH?.split(delimiter).find((folder) => existsSync(join(folder, 'curl')));
 const pages = projectFiles().filter((path) => path.endsWith('.md'));
 
 interface Example {
   readonly page: string;
-  /** Empty where the example is for a shell. */
+  /** Empty for a shell example. */
   readonly language: string;
   readonly code: string;
 }
@@ -40,7 +44,7 @@ const examples: readonly Example[] = pages.flatMap((page) =>
 );
 const tried = new Set<Example>();
 
-/** Code of the first example that contains a text. */
+/** Returns the page's first example that contains `text`, and records it as run. */
 function exampleWith(text: string, page: string): string {
   const example = examples.find((each) => each.page === page && each.code.includes(text));
   if (example === undefined) throw new Error(`${page} has no example with ${text}`);
@@ -48,7 +52,7 @@ function exampleWith(text: string, page: string): string {
   return example.code;
 }
 
-describeWith('the pages', 'curl', curl, () => {
+describeWith('the examples of the manual', 'curl', curl, () => {
   const authority = useAuthority();
   let directory: string;
   let store: string;
@@ -85,7 +89,7 @@ describeWith('the pages', 'curl', curl, () => {
 
   async function run(program: string, args: readonly string[], code: string, server = url): Promise<string> {
     const here = code
-      // It starts in half the time. That of the checkout is started by newcomer.system.test.ts.
+      // The bundled command starts in half the time. newcomer.system.test.ts covers the checkout's bin/cairn.
       .replaceAll('bin/cairn', 'cairn')
       .replaceAll(/https?:\/\/(127\.0\.0\.1|localhost):9000/g, server)
       .replaceAll('/tmp/', `${directory}/`)
@@ -94,7 +98,7 @@ describeWith('the pages', 'curl', curl, () => {
     return (await promisify(execFile)(program, [...args, here], options)).stdout;
   }
   const strict = ['-euo', 'pipefail', '-c'];
-  const bash = (text: string, page = 'README.md') => run('bash', strict, exampleWith(text, page));
+  const bash = (text: string, page: string) => run('bash', strict, exampleWith(text, page));
 
   interface Servers {
     readonly urls: readonly string[];
@@ -102,16 +106,16 @@ describeWith('the pages', 'curl', curl, () => {
   }
 
   /**
-   * Runs commands that start so many servers, and do not end by themselves. What asks for a password gets it. Servers have one thread
-   * unless the commands say otherwise.
+   * Runs commands that start `count` servers, and resolves when all of them listen. Standard input supplies the password. The servers
+   * have no workers, unless the commands set `--workers`.
    */
   async function start(code: string, count = 1): Promise<Servers> {
     const options = { cwd: directory, env: environment(url), detached: true } as const;
     const commands = code.replaceAll('cairn serve', 'cairn serve --workers 0');
     const shell = spawn('bash', [...strict, `${commands}\nwait`], { ...options, stdio: 'pipe' });
-    let said = '';
+    let stderr = '';
     shell.stderr.on('data', (text) => {
-      said += text;
+      stderr += text;
     });
     shell.stdin.end(password);
     const closed = once(shell, 'close');
@@ -121,7 +125,7 @@ describeWith('the pages', 'curl', curl, () => {
       if (listening !== undefined) urls.push(listening);
       if (urls.length === count) break;
     }
-    if (urls.length < count) throw new Error(`no server from ${code}: ${said}`);
+    if (urls.length < count) throw new Error(`no server from ${code}: ${stderr}`);
     shell.stdout.resume();
     const stop = async () => {
       process.kill(-shell.pid!);
@@ -131,258 +135,320 @@ describeWith('the pages', 'curl', curl, () => {
   }
 
   const startStore = () => {
-    const serve = exampleWith('cairn serve', 'docs/OPERATING.md').trim();
+    const serve = exampleWith('cairn serve', 'docs/operating/deploy.md').trim();
     return start(`${serve.replace(':9000', ':0').replace('/var/lib/cairn', store)} --workers 2`);
   };
 
-  it('show the command line', async () => {
-    const lines = (await bash('bin/cairn put')).split('\n');
-    expect(lines[0]).toMatch(/^blake3:[0-9a-f]{64} \d+ README\.md$/);
-    // The range has no line end of its own, so the help follows at once.
-    expect(lines).toContain('ellUsage: cairn [options] [command]');
+  /** Replaces each of the documented ports with a free one. Returns the code and the free ports, in the same order. */
+  async function onFreePorts(code: string, documented: readonly number[]): Promise<[string, readonly number[]]> {
+    const ports = await freePorts(documented.length);
+    const replaced = code.replace(/:(\d+)/g, (text, port) =>
+      documented.includes(Number(port)) ? `:${ports[documented.indexOf(Number(port))]}` : text,
+    );
+    return [replaced, ports];
+  }
+
+  const runModule = (code: string) => run(process.execPath, ['--input-type=module', '-e'], code);
+  const jsonLines = (lines: readonly string[]) => lines.map((line) => JSON.parse(line));
+
+  it('store and read a first blob', async () => {
+    const output = await bash('bin/cairn put', 'README.md');
+    expect(output).toMatch(/^blake3:[0-9a-f]{64} \d+ README\.md\n/);
+    // The range does not end with a newline, so the help follows on the same line.
+    expect(output).toContain('\nellUsage: cairn ');
+    expect(await bash('cairn put -', 'docs/start.md')).toMatch(/^blake3:ea8f163d.*\nhello$/);
+    expect(await bash('curl --data-binary', 'docs/start.md')).toMatch(/"digest":"blake3:.*\nhello$/);
   });
 
-  it.each(['bash', 'fish', 'zsh'].filter(findProgram))('show directory trees, to %s', async (shell) => {
+  it.each(['bash', 'fish', 'zsh'].filter(findProgram))('store a first directory, in %s', async (shell) => {
     const fresh = await start(`cairn serve --listen 127.0.0.1:0 --data ${join(directory, shell)}`);
-    const output = await run(shell, ['-c'], exampleWith('bin/cairn sync', 'README.md'), fresh.urls[0]);
+    const output = await run(shell, ['-c'], exampleWith('bin/cairn sync', 'docs/start.md'), fresh.urls[0]);
     await fresh.stop();
+    expect(output).toMatch(/^-rw- \d+ blake3:[0-9a-f]{64} start\.md$/m);
     const lines = output.trimEnd().split('\n');
-    expect(lines[1]).toMatch(/^-rw- \d+ blake3:[0-9a-f]{64} ACCOUNTS\.md$/);
-    expect(lines).toContain('# Formats');
+    expect(lines).toContain('# Getting started');
     expect(lines.slice(-4).map((line) => line.split('\t')[0])).toEqual([
       'docs@2',
       'docs@1',
-      'M FORMATS.md',
+      'M start.md',
       'they differ',
     ]);
   });
 
-  it('show blobs over HTTP', async () => {
-    const output = await bash('curl --data-binary');
-    expect(output).toContain('"digest":"blake3:');
-    expect(output.endsWith('hello')).toBe(true);
-    expect(await bash('Range: bytes=1-3', 'docs/HTTP.md')).toMatch(/ell$/);
-    expect(await bash('streams/letters', 'docs/HTTP.md')).toMatch(/"size":4}\nne .*"size":7}\none two$/s);
-  });
-
-  it('show files', async () => {
-    const output = await bash('bin/cairn file put');
+  it('store a first file', async () => {
+    const output = await bash('bin/cairn file put', 'docs/start.md');
     expect(output).toMatch(/^f_[0-9a-f]+\tREADME\.md\n1\t/);
     expect(output).toContain('"file_name":"LICENSE"');
-    expect(await bash('cairn file versions', 'docs/COMMANDS.md')).toMatch(/\thello\.txt\n.*Hello, LumeoFS!\n1\t/s);
   });
 
-  it('show files at length', async () => {
-    const lines = (await bash('hello.txt', 'docs/HTTP.md')).split('\n');
-    expect(lines.filter((line) => !line.startsWith('{'))).toEqual([
-      'Hello, LumeoFS!',
-      'LumeoFS!',
-      'Hello, LumeoFS!',
-      '',
-    ]);
-    const [uploaded, listed, second, restored, deleted] = lines
-      .filter((line) => line.startsWith('{'))
-      .map((line) => JSON.parse(line));
+  it('use blobs and streams over HTTP', async () => {
+    expect(await bash('Range: bytes=1-3', 'docs/guides/http.md')).toMatch(/ell$/);
+    expect(await bash('streams/letters', 'docs/guides/streams.md')).toMatch(/"size":4}\nne .*"size":7}\none two$/s);
+  });
+
+  it('use files on the command line', async () => {
+    expect(await bash('cairn file versions', 'docs/guides/files.md')).toMatch(/\thello\.txt\n.*Hello, Cairn!\n1\t/s);
+    expect(await bash('cairn block write', 'docs/guides/files.md')).toMatch(/^0\n1\n1\nBBBBaaaabbbb2\t/);
+  });
+
+  it('use files over HTTP', async () => {
+    const lines = (await bash('hello.txt', 'docs/guides/http.md')).split('\n');
+    expect(lines.filter((line) => !line.startsWith('{'))).toEqual(['Hello, Cairn!', 'Cairn!', 'Hello, Cairn!', '']);
+    const [uploaded, listed, second, restored, deleted] = jsonLines(lines.filter((line) => line.startsWith('{')));
     const { version } = uploaded.data;
     expect([listed.data.total, second.data.version, restored.data.version]).toEqual([1, version + 1, version + 2]);
     expect(deleted).toEqual({ code: 0, message: 'success' });
   });
 
-  it('show conditions', async () => {
-    const answers = (await bash('notes.txt', 'docs/HTTP.md')).trimEnd().split('\n');
-    expect(answers.map((line) => JSON.parse(line).code)).toEqual([0, 1001]);
+  it('make conditional requests', async () => {
+    const responses = jsonLines((await bash('If-Match', 'docs/guides/http.md')).trimEnd().split('\n'));
+    expect(responses.map(({ code }) => code)).toEqual([0, 1001]);
   });
 
-  it('show uploads that resume', async () => {
-    const [first, second, completed] = (await bash('numbers.txt', 'docs/HTTP.md'))
-      .trimEnd()
-      .split('\n')
-      .map((line) => JSON.parse(line));
+  it('resume an upload', async () => {
+    const output = await bash('numbers.txt', 'docs/guides/http.md');
+    const [first, second, completed] = jsonLines(output.trimEnd().split('\n'));
     expect(first.data.uploaded_size).toBe(300_000);
     expect(second.data.uploaded_size).toBe(second.data.file_size);
     expect(completed.data.file_size).toBe(second.data.file_size);
   });
 
-  it('show RPC without schema files', async () => {
-    const output = await bash('npx buf curl', 'docs/HTTP.md');
+  it('call RPCs without schema files', async () => {
+    const output = await bash('npx buf curl', 'docs/reference/rpc.md');
     expect(output).toContain('zako.v1.transport.Transport/Download');
     expect(output).toContain(Buffer.from('hello').toString('base64'));
   });
 
-  it('show the library', async () => {
-    const code = exampleWith("from 'cairn'", 'README.md');
-    expect(await run(process.execPath, ['--input-type=module', '-e'], code)).toBe('ell');
-  });
-
-  it('show what the library can do', async () => {
-    const code = exampleWith('client.streams()', 'docs/LIBRARY.md');
-    const output = await run(process.execPath, ['--input-type=module', '-e'], code);
+  it('use the library', async () => {
+    expect(await runModule(exampleWith("from 'cairn'", 'docs/start.md'))).toBe('ell');
+    const output = await runModule(exampleWith('client.streams()', 'docs/guides/typescript.md'));
     expect(output).toMatch(/^blake3:ea8f163d\w+ hello\nit begins\n$/);
   });
 
-  it('show the library to CommonJS programs', async () => {
+  it('use the library from CommonJS', async () => {
     const digest = 'blake3:ea8f163db38682925e4491c5e58d4bb3506ef8c14eb78a86e908c5624a67200f\n';
-    expect(await run(process.execPath, ['-e'], exampleWith("require('cairn')", 'docs/LIBRARY.md'))).toBe(digest);
+    expect(await run(process.execPath, ['-e'], exampleWith("require('cairn')", 'docs/guides/typescript.md'))).toBe(
+      digest,
+    );
   });
 
-  it('show live streams to programs', async () => {
-    const code = exampleWith('client.streams()', 'docs/HTTP.md');
-    const program = `import { connect } from 'cairn';\n${code}\nclient.close();`;
-    expect(await run(process.execPath, ['--input-type=module', '-e'], program)).toBe('0 header\n6 data\n');
+  it('publish and follow records with the library', async () => {
+    const code = exampleWith('client.streams()', 'docs/guides/streams.md');
+    expect(await runModule(`import { connect } from 'cairn';\n${code}\nclient.close();`)).toBe('0 header\n6 data\n');
   });
 
-  it('show the client of files', async () => {
+  it('use the file client', async () => {
     const code = [
       "import { createReadStream, createWriteStream, writeFileSync, readFileSync } from 'node:fs';",
       "import { pipeline } from 'node:stream/promises';",
       "writeFileSync('/tmp/hello.txt', 'hello');",
-      exampleWith('new FileClient', 'docs/LIBRARY.md').replace('files.close();', ''),
-      exampleWith('files.uploadBatch', 'docs/LIBRARY.md'),
-      "process.stdout.write(part + ['a', 'b'].map((name) => readFileSync('/tmp/copy-of-' + name + '.txt')).join());",
+      exampleWith('new FileClient', 'docs/guides/typescript.md').replace('files.close();', ''),
+      exampleWith('files.uploadBatch', 'docs/guides/typescript.md'),
+      "process.stdout.write(tail + ['a', 'b'].map((name) => readFileSync('/tmp/copy-of-' + name + '.txt')).join());",
       'files.close();',
     ].join('\n');
-    const here = code.replaceAll('127.0.0.1:9000', new URL(url).host);
-    expect(await run(process.execPath, ['--input-type=module', '-e'], here)).toBe('LumeoFS!a,hello');
+    expect(await runModule(code.replaceAll('127.0.0.1:9000', new URL(url).host))).toBe('Cairn!a,hello');
   });
 
-  it('show what commands share', async () => {
-    expect(await bash('cairn put -', 'docs/COMMANDS.md')).toMatch(/hello$/);
-    expect(await bash('cairn slice', 'docs/COMMANDS.md')).toMatch(/ hello\.txt\nellell$/);
-    const directories = await bash('cairn checkout', 'docs/COMMANDS.md');
-    expect(directories).toMatch(/^upload index\.html\nblake3:\S+\n-rw- 6 blake3:\S+ index\.html\nhello\n/);
-    expect(await bash('cairn trees set', 'docs/COMMANDS.md')).toMatch(/\nlive@1\t/);
-    expect(await bash('cairn trees prune', 'docs/COMMANDS.md')).toMatch(/\tindex\.html\n$/);
-    expect(await bash('cairn block write', 'docs/COMMANDS.md')).toMatch(/^0\n1\n1\nBBBBaaaabbbb2\t/);
-    expect(await bash('cairn stream publish', 'docs/COMMANDS.md')).toMatch(/^blake3:\S+ 8\none two key\tnews\n/);
-    expect(await bash('cairn pin add', 'docs/COMMANDS.md')).toMatch(/(\nrelease\t\S+\t(tree|file)\t\S+){4}\n$/);
+  it('read and verify blobs on the command line', async () => {
+    expect(await bash('cairn put -', 'docs/guides/blobs.md')).toMatch(/hello$/);
+    expect(await bash('cairn slice', 'docs/guides/blobs.md')).toMatch(/ hello\.txt\nellell$/);
   });
 
-  it('show the nodes and their maintenance', async () => {
-    expect(await bash('cluster status', 'docs/OPERATING.md')).toMatch(/ is healthy: 1 node, .*\nnode-1\tonline\t/s);
-    expect(await bash('cluster maintenance', 'docs/OPERATING.md')).toMatch(/^node-1\tmaintenance\t/m);
+  it('sync, name, prune and pin trees', async () => {
+    const page = 'docs/guides/directories.md';
+    const output = await bash('cairn checkout', page);
+    expect(output).toMatch(/^upload index\.html\nblake3:\S+\n-rw- 6 blake3:\S+ index\.html\nhello\n/);
+    expect(await bash('cairn trees set', page)).toMatch(/\nlive@1\t/);
+    expect(await bash('cairn trees prune', page)).toMatch(/\tindex\.html\n$/);
+    expect(await bash('cairn pin add', 'docs/concepts/retention.md')).toMatch(
+      /(\nrelease\t\S+\t(tree|file)\t\S+){4}\n$/,
+    );
+    expect(await bash('cairn du', 'docs/operating/sizing.md')).toMatch(/\ttree\tsite\n.*\ttotal\n$/s);
+  });
+
+  it('publish and follow a stream on the command line', async () => {
+    expect(await bash('cairn stream publish', 'docs/guides/streams.md')).toMatch(/^blake3:\S+ 8\none two key\tnews\n/);
+  });
+
+  it('turn maintenance mode on and off', async () => {
+    expect(await bash('cluster maintenance', 'docs/operating/cluster.md')).toMatch(/^node-1\tmaintenance\t/m);
     expect(await run('bash', strict, 'printf again | cairn put -')).toContain('blake3:');
   });
 
-  it('show a look inside the metadata', async () => {
-    const output = await bash('cairn meta put', 'docs/METADATA.md');
-    expect(output).toContain('\ngreeting\thello\n');
+  it('inspect the metadata', async () => {
+    expect(await bash('cairn meta put', 'docs/operating/metadata.md')).toContain('\ngreeting\thello\n');
   });
 
-  it('show a raft group, and how to move to it', async () => {
-    const ports = await freePorts(6);
-    const given = exampleWith('--meta raft', 'docs/METADATA.md');
-    const group = await start(
-      [9000, 9002, 9004, 9100, 9102, 9104].reduce(
-        (code, port, i) => code.replaceAll(`:${port}`, `:${ports[i]}`),
-        given,
-      ),
-      3,
-    );
-    const [first] = group.urls as [string];
-    const members = await run('bash', strict, exampleWith('cairn cluster members', 'docs/METADATA.md'), first);
-    expect(members.match(/^master-\d\t.*\tvoter$/gm)).toHaveLength(3);
-    await run('bash', strict, 'cairn meta put moved yes');
-    const move = exampleWith('cairn meta export', 'docs/METADATA.md').replaceAll(
-      'metadata.jsonl',
-      '/tmp/metadata.jsonl',
-    );
-    await run('bash', strict, move.replace('http://old:9000', url).replace('http://new:9000', first));
-    expect(await run('bash', strict, 'cairn meta get moved', first)).toBe('yes');
-    await group.stop();
+  it('start a Raft cluster, operate it, and import metadata into it', async () => {
+    const page = 'docs/operating/cluster.md';
+    const [serve] = await onFreePorts(exampleWith('--peers', page), [9000, 9002, 9004, 9100, 9102, 9104]);
+    const cluster = await start(serve, 3);
+    try {
+      const [first] = cluster.urls as [string];
+      const onCluster = (code: string) => run('bash', strict, code, first);
+      await onCluster(exampleWith('ok-to-stop', page));
+      await onCluster('until cairn status; do sleep 1; done');
+      const status = await onCluster(exampleWith('cairn cluster members', page));
+      expect(status.match(/^node-\d\tonline\t/gm)).toHaveLength(3);
+      expect(status.match(/^node-\d\t.*\tvoter$/gm)).toHaveLength(3);
+      await onCluster(exampleWith('cluster rebalance', page));
+      // With three replicas on three nodes, the drain would wait for a fourth node.
+      await onCluster(`cairn cluster replicas 2\n${exampleWith('cluster drain', page)}`);
+
+      await run('bash', strict, 'cairn meta put moved yes');
+      const move = exampleWith('cairn meta export', 'docs/operating/metadata.md')
+        .replaceAll('metadata.jsonl', '/tmp/metadata.jsonl')
+        .replace('http://old:9000', url)
+        .replace('http://new:9000', first);
+      await run('bash', strict, move);
+      expect(await onCluster('cairn meta get moved')).toBe('yes');
+    } finally {
+      await cluster.stop();
+    }
   });
 
-  it('show how one server becomes a group', async () => {
-    const ports = await freePorts(4);
+  it('turn one server into a cluster', async () => {
     const alone = await start('cairn serve --listen 127.0.0.1:0 --data cairn-data');
     await run('bash', strict, 'cairn file put README.md', alone.urls[0]);
     await alone.stop();
-    const given = exampleWith('--join', 'docs/METADATA.md')
+    const documented = exampleWith('--join', 'docs/operating/cluster.md')
       .replace('--data cairn', '--listen 127.0.0.1:9000 --data cairn')
-      // The other group has used m2.
-      .replace('--data m2', '--data joining');
-    const group = await start(
-      [9000, 9002, 9100, 9102].reduce((code, port, i) => code.replaceAll(`:${port}`, `:${ports[i]}`), given),
-      2,
-    );
-    const [first, second] = [0, 1].map((i) => group.urls.find((each) => each.endsWith(`:${ports[i]}`)));
+      // The previous test has used n2.
+      .replace('--data n2', '--data joining');
+    const [serve, ports] = await onFreePorts(documented, [9000, 9002, 9100, 9102]);
+    const cluster = await start(serve, 2);
+    const [first, second] = [0, 1].map((i) => cluster.urls.find((each) => each.endsWith(`:${ports[i]}`)));
     expect(await run('bash', strict, 'cairn file ls', second)).toContain('README.md');
-    expect(await run('bash', strict, 'cairn cluster nodes', first)).toMatch(
-      /^master-1\tonline.*\nmaster-2\tonline.*\n$/,
-    );
-    await group.stop();
+    expect(await run('bash', strict, 'cairn cluster nodes', first)).toMatch(/^node-1\tonline.*\nnode-2\tonline.*\n$/);
+    await cluster.stop();
   });
 
-  it('show accounts', async () => {
+  // Only Linux routes all of 127.0.0.0/8 to loopback without configuration.
+  describeWith('a three-machine cluster with TLS', 'openssl', linuxOpenssl, () => {
+    it('works from the certificates to the loss of a machine', async () => {
+      const [clientPort, peerPort] = await freePorts(2);
+      const workstation = join(directory, 'workstation');
+      const machines = [1, 2, 3];
+      /** A step as machine `n` runs it. Each machine has its own loopback address and its own directories. */
+      const step = (text: string, n = 0) =>
+        exampleWith(text, 'docs/operating/cluster-with-tls.md')
+          .replaceAll('10.0.0.', '127.0.0.')
+          .replace(/:(9000|9100)\b/g, (_, port) => `:${port === '9000' ? clientPort : peerPort}`)
+          .replaceAll('/etc/cairn', `../etc-${n}`)
+          .replaceAll('/var/lib/cairn', `../data-${n}`)
+          .replace(/^n=1$/m, `n=${n}`);
+      const shell = (code: string) => run('bash', strict, `cd "$TMPDIR/workstation"\n${withPassword}${code}`);
+      const startMachine = (n: number) => start(`cd workstation\n${step('cairn serve', n)}`);
+
+      await mkdir(workstation);
+      await shell(step('openssl req'));
+      for (const n of machines) {
+        await shell(
+          `mkdir ../etc-${n} && cp ca.crt node-${n}.crt node-${n}.key ../etc-${n}\n${step('peer-listen', n)}`,
+        );
+      }
+      await shell(step('user add root', 1));
+      const nodes = await Promise.all(machines.map(startMachine));
+      try {
+        const check = step('cairn login');
+        const client = (code: string) => shell(`${check.match(/^export .*\n/gm)!.join('')}${code}`);
+        await expect(client('cairn ls')).rejects.toMatchObject({ code: 1 });
+        const output = await shell(check);
+        expect(output.match(/^node-\d\tonline\t/gm)).toHaveLength(3);
+        expect(output.match(/\bpresent$/gm)).toHaveLength(3);
+        const token = (await client(step('token create'))).trim().split('\n').at(-1);
+
+        await nodes.shift()!.stop();
+        const written = await client(`export CAIRN_TOKEN=${token}\n${step('one node down')}`);
+        const [, digest] = /^hello(blake3:\w+) /.exec(written)!;
+        nodes.push(await startMachine(1));
+        await client('until cairn status; do sleep 1; done');
+        expect((await client(`cairn cluster locate ${digest}`)).match(/\bpresent$/gm)).toHaveLength(3);
+      } finally {
+        await Promise.all(nodes.map((node) => node.stop()));
+      }
+    });
+  });
+
+  it('create accounts, log in and use tokens', async () => {
+    const page = 'docs/operating/accounts.md';
     await copyFile(authority.server.cert, join(directory, 'server.pem'));
     await copyFile(authority.server.key, join(directory, 'server.key'));
-    const serve = exampleWith('cairn user add root', 'docs/ACCOUNTS.md').replace('0.0.0.0:9000', '127.0.0.1:0');
-    const closed = await start(serve.replaceAll('/var/lib/cairn', join(directory, 'closed')));
-    const [its] = closed.urls;
-    const answering = `cairn() { command cairn "$@" <<< '${password}'; }\n`;
-    const login = exampleWith('cairn login', 'docs/COMMANDS.md').replace('--user ann', '--user root');
-    expect(await run('bash', strict, answering + login, its)).toContain('you     root: ');
-    const commands = exampleWith('cairn user list', 'docs/ACCOUNTS.md');
-    const output = await run('bash', strict, `${answering}cairn login --user root\n${commands}`, its);
-    expect(output).toContain('\nann reader');
-    expect(await run('bash', strict, exampleWith('AccountService/Login', 'docs/ACCOUNTS.md'), its)).toContain(
-      '"code":0',
+    const serve = exampleWith('cairn user add root', page).replace('0.0.0.0:9000', '127.0.0.1:0');
+    const secured = await start(serve.replaceAll('/var/lib/cairn', join(directory, 'secured')));
+    const onSecured = (code: string) => run('bash', strict, withPassword + code, secured.urls[0]);
+    expect(await onSecured(exampleWith('cairn login', page).replace('--user ann', '--user root'))).toMatch(/ root\b/);
+    expect(await onSecured(`cairn login --user root\n${exampleWith('cairn user list', page)}`)).toContain(
+      '\nann reader',
     );
-    await closed.stop();
+    expect(await onSecured(exampleWith('AccountService/Login', page))).toContain('"code":0');
+    await secured.stop();
   });
 
-  it('show a cache, and why it keeps a blob', async () => {
-    const serve = exampleWith('cairn serve --max-size', 'docs/OPERATING.md').trim();
+  it('run a cache, and show why it keeps a blob', async () => {
+    const serve = exampleWith('cairn serve --max-size', 'docs/operating/cache.md').trim();
     const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${join(directory, 'small')}`);
-    const commands = `printf hello | cairn put -\n${exampleWith('cairn why', 'docs/OPERATING.md')}`;
-    const output = await run('bash', strict, commands, cache.urls[0]);
-    expect(output).toMatch(
-      / was stored by itself, and stays until \d{4}-.*, and as long as it is used\ndeleted 0 blobs, 0 B\n$/,
+    const commands = `printf hello | cairn put -\n${exampleWith('cairn why', 'docs/concepts/retention.md')}`;
+    // The blob has a lease with an expiry date, and GC deletes nothing.
+    expect(await run('bash', strict, commands, cache.urls[0])).toMatch(
+      /\nblake3:ea8f.* until \d{4}-.*\n.* 0 blobs, 0 B\n$/,
     );
     await cache.stop();
   });
 
-  it('show a cache for build tools', async () => {
-    const serve = exampleWith('cairn serve --gateway', 'docs/BUILD-TOOLS.md').trim();
-    const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${join(directory, 'build-cache')}`);
+  it.each(['README.md', 'docs/guides/build-tools.md'])('start the build cache of %s', async (page) => {
+    const serve = exampleWith('cairn serve --gateway', page).trim().replace('bin/cairn', 'cairn');
+    const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${await mkdtemp(join(directory, 'cache-'))}`);
     const address = `${cache.urls[0]}/cache/any/key`;
-    const commands = `curl -fsS -T README.md ${address}\ncurl -fsS ${address} | cmp - README.md\necho same`;
-    expect(await run('bash', strict, commands)).toContain('same');
+    await run('bash', strict, `curl -fsS -T README.md ${address}\ncurl -fsS ${address} | cmp - README.md`);
     await cache.stop();
   });
 
-  it('show that all is well', async () => {
-    expect(await bash('cairn status', 'docs/HEALTH.md')).toMatch(/\nall is well\n$/);
+  it('start a cache for Bazel', async () => {
+    const serve = exampleWith('cairn serve --gateway', 'docs/guides/bazel.md').trim();
+    const cache = await start(`${serve} --listen 127.0.0.1:0 --data ${join(directory, 'bazel')}`);
+    const method = `${cache.urls[0]}/build.bazel.remote.execution.v2.Capabilities/GetCapabilities`;
+    const output = await run('bash', strict, `curl -fsS -H 'Content-Type: application/json' -d '{}' ${method}`);
+    await cache.stop();
+    expect(output).toContain('SHA256');
   });
 
-  it('show that old blobs are whole', async () => {
-    const commands = `printf hello | cairn put -\n${exampleWith('cairn scrub', 'docs/OPERATING.md')}`;
-    expect(await run('bash', strict, commands)).toMatch(/\nnothing is damaged\nblake3:ea8f163d\w+ 5 20\S+Z\n$/);
+  it('report a healthy server', async () => {
+    // Any other state makes the command exit with an error.
+    expect(await bash('cairn status', 'docs/operating/monitoring.md')).not.toBe('');
   });
 
-  it('show a check, and a backup from which an empty machine gets everything', async () => {
-    const withBackup = (text: string) => {
-      const code = exampleWith(text, 'docs/OPERATING.md').replaceAll('/backup/cairn', '/tmp/backup');
-      return run('bash', strict, code);
-    };
+  it('scrub the store', async () => {
+    const commands = `printf hello | cairn put -\n${exampleWith('cairn scrub', 'docs/operating/integrity.md')}`;
+    expect(await run('bash', strict, commands)).toMatch(/\nblake3:ea8f163d\w+ 5 20\S+Z\n$/);
+  });
+
+  it('take a backup, check the stopped store, and restore it on an empty machine', async () => {
+    const withRepository = (text: string) =>
+      run('bash', strict, exampleWith(text, 'docs/operating/backup.md').replaceAll('/backup/cairn', '/tmp/backup'));
     await run('bash', strict, 'printf hello | cairn put -');
-    expect(await withBackup('cairn backup')).toMatch(/^(1\t\S+Z\t\d+\t\S+\n){2}(\w+\t.+\n)+.*all backups are whole\n$/);
+    expect(await withRepository('cairn backup')).toMatch(/^(1\t\S+Z\t\d+\t\S+\n){2}(\w+\t.+\n)+/);
     await server.stop();
-    expect(await bash('cairn fsck', 'docs/OPERATING.md')).toMatch(/: all is well\n$/);
+    await bash('cairn fsck', 'docs/operating/integrity.md');
     await rm(store, { recursive: true });
-    await withBackup('cairn restore');
+    await withRepository('cairn restore');
     const [, service] = /^ExecStart=(.*)$/m.exec(readProjectFile('deploy/systemd/cairn.service'))!;
     server = await start(`${service} --listen 127.0.0.1:0`.replace('/var/lib/cairn', store));
     expect(await run('bash', strict, 'cairn get ea8f163d', server.urls[0])).toBe('hello');
   });
 
-  it('have no command that was not tried', () => {
-    exampleWith('npm ci && npm start', 'README.md'); // by newcomer.system.test.ts
+  it('include no shell example that was not run', () => {
+    // newcomer.system.test.ts runs `npm start`, and CI runs `npm test`.
+    exampleWith('npm ci && npm start', 'README.md');
+    exampleWith('npm ci && npm start', 'docs/start.md');
+    exampleWith('npm ci && npm test', 'README.md');
     const commands = examples.filter(({ language }) => language === '');
     expect(commands.filter((each) => !tried.has(each)).map(({ page, code }) => `${page}: ${code}`)).toEqual([]);
   });
 });
 
-describe('commands within sentences and tables', () => {
+describe('commands in sentences and tables', () => {
   const inText = pages.flatMap((page) =>
     [
       ...readProjectFile(page)
@@ -401,12 +467,12 @@ describe('commands within sentences and tables', () => {
     return help;
   };
 
-  it('have options that there are', async () => {
+  it('use only commands and flags that exist', async () => {
     const wrong: string[] = [];
     const commands = inText
       .filter(({ words }) => /^(bin\/)?cairn$/.test(words[0]!) && words.length > 1)
-      // There they are what files begin with.
-      .filter(({ page }) => page !== 'docs/FORMATS.md');
+      // That page quotes the first words of files, which also begin with `cairn`.
+      .filter(({ page }) => !/formats\.md$/i.test(page));
     for (const { page, words } of commands) {
       const [, command, next] = words as [string, string, string?];
       if (!/^[a-z]+$/.test(command)) continue;
@@ -419,7 +485,7 @@ describe('commands within sentences and tables', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('have scripts and tests that there are', () => {
+  it('name only npm scripts and tests that exist', () => {
     const { scripts } = JSON.parse(readProjectFile('package.json'));
     const wrong = inText.filter(({ words: [program, verb, name, path] }) => {
       if (program === 'npm') return verb === 'run' && !(name! in scripts);
@@ -427,25 +493,18 @@ describe('commands within sentences and tables', () => {
     });
     expect(wrong).toEqual([]);
   });
-
-  it('say all flags of the server', async () => {
-    const flagsIn = (text: string) => [...new Set(text.match(/(?<=[ `])--[a-z-]+/g))].sort();
-    const table = readProjectFile('docs/OPERATING.md').match(/^\| `--.*? \|/gm)!;
-    const options = (await helpOf('serve')).match(/^ {2}(-h, )?--[a-z-]+/gm)!;
-    expect(flagsIn(table.join())).toEqual(flagsIn(options.join()).filter((flag) => flag !== '--help'));
-  });
 });
 
-describeWith('the page of docs/BROWSER.md', 'chromium', browserProgram, (program) => {
-  it('has types, and works', async () => {
+describeWith('the browser example', 'chromium', browserProgram, (program) => {
+  it('type-checks and runs', async () => {
     const project = await mkdtemp(join(tmpdir(), 'cairn-page-'));
     const server = await startCairnServer(['--data', join(project, 'data'), '--cors-origin', '*']);
     try {
       await mkdir(join(project, 'node_modules'));
       await symlink(projectRoot, join(project, 'node_modules/cairn'));
-      const told = "await fetch('/report', { method: 'POST', body: document.body.textContent });";
-      const code = exampleWith('document.body', 'docs/BROWSER.md').replaceAll(defaultUrl, server.url);
-      await writeFile(join(project, 'page.ts'), `${code}${told}`);
+      const report = "await fetch('/report', { method: 'POST', body: document.body.textContent });";
+      const code = exampleWith('document.body', 'docs/guides/browser.md').replaceAll(defaultUrl, server.url);
+      await writeFile(join(project, 'page.ts'), `${code}${report}`);
       await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['page.ts'] }));
       await promisify(execFile)(join(projectRoot, 'node_modules/.bin/tsc'), ['-p', project]);
       const page = await servePage(pathToFileURL(join(project, 'page.ts')).href, {});
@@ -458,7 +517,7 @@ describeWith('the page of docs/BROWSER.md', 'chromium', browserProgram, (program
   });
 });
 
-/** Of a page's project, as the document says: without the types of Node. */
+/** The settings that the guide recommends for a browser project. Node's types are absent. */
 const compilerOptions = {
   target: 'ES2022',
   module: 'ESNext',

@@ -1,13 +1,23 @@
-// What stands between servers and their users, as people set it up: nginx in four ways, and HAProxy, which asks for health.
+// A server behind real reverse proxies: nginx in several common configurations, and HAProxy with a health check.
 
 import { spawn, spawnSync } from 'node:child_process';
+import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { Code, createClient, type Transport } from '@connectrpc/connect';
+import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { connect, FileClient } from '../../src/client/client.js';
+import {
+  ActionCache,
+  Capabilities,
+  ContentAddressableStorage,
+} from '../../src/gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
+import { ByteStream } from '../../src/gen/google/bytestream/bytestream_pb.js';
+import { StorageService } from '../../src/gen/hugo/v1/storage/storage_pb.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { useAuthority } from '../support/certificates.js';
 import { freePorts } from '../support/free-ports.js';
@@ -24,8 +34,8 @@ let server: CairnServerProcess;
 beforeAll(async () => {
   directory = await mkdtemp(join(tmpdir(), 'cairn-proxies-'));
   await writeFile(join(directory, 'page.txt'), 'hello');
-  // With a worker, as people have it.
-  server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1']);
+  // Production servers have workers by default.
+  server = await startCairnServer(['--data', join(directory, 'data'), '--workers', '1', '--gateway', 'bazel']);
 });
 afterAll(async () => {
   await server.stop();
@@ -42,7 +52,7 @@ describeWith('nginx', 'nginx', nginxProgram, (program) => {
     }
   };
 
-  /** What people do most: store, sync, and look. */
+  /** Stores and reads a blob and a file through the proxy. */
   const worksAt = async (url: string, ca?: string) => {
     const env = ca === undefined ? {} : { CAIRN_CA: ca };
     const cairn = (...args: string[]) => runCairn(args, { server: url, cwd: directory, env });
@@ -51,29 +61,92 @@ describeWith('nginx', 'nginx', nginxProgram, (program) => {
     expect((await cairn('get', put.stdout.split(' ')[0]!)).stdout).toBe('hello');
     expect(await cairn('file', 'put', 'page.txt')).toMatchObject({ code: 0 });
     expect((await cairn('file', 'get', 'page.txt')).stdout).toBe('hello');
-    // What a client finds out about a proxy costs no retry.
+    // The client's fallback to gRPC-Web must not use up a retry.
     const client = connect(url, { retryCount: 0, ...(ca !== undefined && { ca: await readFile(ca) }) });
     const { digest } = await client.put(content);
     expect((await buffer(client.get(digest))).equals(content)).toBe(true);
     client.close();
   };
 
-  it('as docs/OPERATING.md has it', () => {
+  /** Runs `use` with the HTTPS address of an nginx that has the manual's configuration. */
+  const throughDocumentedProxy = (use: (url: string) => Promise<void>) => {
     const [, lines] = /^server \{\n {2}listen 443 ssl http2;\n([\s\S]*?)^}/m.exec(
-      readProjectFile('docs/OPERATING.md'),
+      readProjectFile('docs/operating/proxy.md'),
     )!;
-    const here = lines!
+    const local = lines!
       .replace('server.pem', authority.server.cert)
       .replace('server.key', authority.server.key)
       .replaceAll('127.0.0.1:9000', new URL(server.url).host);
-    const works = (url: string) => worksAt(url.replace('http://127.0.0.1', 'https://localhost'), authority.ca);
-    return through(here, works, 'ssl http2');
-  });
+    return through(local, (url) => use(url.replace('http://127.0.0.1', 'https://localhost')), 'ssl http2');
+  };
+
+  /** Runs `use` with a plain gRPC transport. Unlike Cairn's own client, it cannot fall back to gRPC-Web. */
+  const withGrpc = (use: (transport: Transport) => Promise<void>) =>
+    throughDocumentedProxy(async (baseUrl) => {
+      const sessionManager = new Http2SessionManager(baseUrl, {}, { ca: authority.trusted });
+      try {
+        await use(createGrpcTransport({ baseUrl, sessionManager }));
+      } finally {
+        sessionManager.abort();
+      }
+    });
+
+  it("with the manual's configuration, serves the command line and the library", () =>
+    throughDocumentedProxy((url) => worksAt(url, authority.ca)));
+
+  it("with the manual's configuration, serves Bazel's calls for a cache miss and a cache hit", () =>
+    withGrpc(async (transport) => {
+      const digestOf = (data: Uint8Array) => ({
+        hash: createHash('sha256').update(data).digest('hex'),
+        sizeBytes: BigInt(data.length),
+      });
+      const storage = createClient(ContentAddressableStorage, transport);
+      const actions = createClient(ActionCache, transport);
+      const byteStream = createClient(ByteStream, transport);
+      const action = Buffer.from('an action');
+      const [actionDigest, digest] = [digestOf(action), digestOf(content)];
+      const blobName = `blobs/${digest.hash}/${digest.sizeBytes}`;
+
+      const { cacheCapabilities } = await createClient(Capabilities, transport).getCapabilities({});
+      expect(cacheCapabilities?.actionCacheUpdateCapabilities?.updateEnabled).toBe(true);
+      await expect(actions.getActionResult({ actionDigest })).rejects.toMatchObject({ code: Code.NotFound });
+      const findMissing = async () =>
+        (await storage.findMissingBlobs({ blobDigests: [actionDigest, digest] })).missingBlobDigests;
+      expect(await findMissing()).toHaveLength(2);
+
+      async function* writeRequests() {
+        const pieceBytes = 16_384;
+        for (let offset = 0; offset < content.length; offset += pieceBytes) {
+          yield {
+            resourceName: offset === 0 ? `uploads/${randomUUID()}/${blobName}` : '',
+            writeOffset: BigInt(offset),
+            data: content.subarray(offset, offset + pieceBytes),
+            finishWrite: offset + pieceBytes >= content.length,
+          };
+        }
+      }
+      expect((await byteStream.write(writeRequests())).committedSize).toBe(digest.sizeBytes);
+      await storage.batchUpdateBlobs({ requests: [{ digest: actionDigest, data: action }] });
+      expect(await findMissing()).toEqual([]);
+      await actions.updateActionResult({ actionDigest, actionResult: { outputFiles: [{ path: 'out', digest }] } });
+
+      expect((await actions.getActionResult({ actionDigest })).outputFiles).toMatchObject([{ path: 'out', digest }]);
+      const pieces: Uint8Array[] = [];
+      for await (const { data } of byteStream.read({ resourceName: blobName })) pieces.push(data);
+      expect(Buffer.concat(pieces).equals(content)).toBe(true);
+    }));
+
+  it("with the manual's configuration, forwards the block service as gRPC", () =>
+    withGrpc(async (transport) => {
+      // The server rejects file number 0. Only a call that reached it as gRPC gets this status.
+      const read = createClient(StorageService, transport).read({ ino: 0n });
+      await expect(read).rejects.toMatchObject({ code: Code.InvalidArgument });
+    }));
 
   it('with proxy_pass, which speaks HTTP/1.1 to the server', () =>
     through(`location / { proxy_pass ${server.url}; }`, worksAt));
 
-  it('with grpc_pass, which ends connections after so many requests', () =>
+  it('with grpc_pass, which closes a connection after a number of requests', () =>
     through(
       `keepalive_requests 20; location / { grpc_pass grpc://${new URL(server.url).host}; }`,
       async (url) => {
@@ -88,7 +161,7 @@ describeWith('nginx', 'nginx', nginxProgram, (program) => {
       'http2',
     ));
 
-  it('with a path before ours', () =>
+  it('with a path prefix', () =>
     through(`location /store/ { proxy_pass ${server.url}/; }`, async (url) => {
       await worksAt(`${url}/store`);
       const { stdout } = await runCairn(['sync', '.', '--exclude', 'data'], { server: `${url}/store`, cwd: directory });
@@ -101,29 +174,29 @@ describeWith('nginx', 'nginx', nginxProgram, (program) => {
       expect((await fetch(upload, { method: 'HEAD', headers })).headers.get('upload-offset')).toBe('0');
     }));
 
-  it('with a cache, which keeps whole answers and cuts parts from them', () =>
+  it('with a cache, which stores whole responses and serves ranges from them', () =>
     through(
       `location / { proxy_pass ${server.url}; proxy_cache kept; proxy_cache_lock on; proxy_cache_valid 1h; add_header x-cache $upstream_cache_status; }`,
       async (url) => {
         const files = new FileClient({ addresses: [url] });
-        const part = async (version: Buffer) => {
+        const expectRange = async (version: Buffer) => {
           const { file_id } = await files.upload('cached', version);
           for (let time = 0; time < 2; time++) {
             const read = await files.download(file_id, { start: 1_000_000, length: 10 });
             expect(read.equals(version.subarray(1_000_000, 1_000_010))).toBe(true);
           }
         };
-        await part(content);
-        await part(Buffer.from(content).reverse());
+        await expectRange(content);
+        await expectRange(Buffer.from(content).reverse());
         files.close();
         const client = connect(url);
         const { digest } = await client.put(content);
         client.close();
         const blob = `${url}/blobs/${Buffer.from(digest.hash).toString('hex')}`;
         for (const status of ['MISS', 'HIT']) {
-          const answer = await fetch(blob, { headers: { range: 'bytes=5-9' } });
-          expect([answer.status, answer.headers.get('x-cache')]).toEqual([206, status]);
-          expect(Buffer.from(await answer.arrayBuffer()).equals(content.subarray(5, 10))).toBe(true);
+          const response = await fetch(blob, { headers: { range: 'bytes=5-9' } });
+          expect([response.status, response.headers.get('x-cache')]).toEqual([206, status]);
+          expect(Buffer.from(await response.arrayBuffer()).equals(content.subarray(5, 10))).toBe(true);
         }
       },
     ));
@@ -155,7 +228,7 @@ listen cairn
     try {
       const checked = async () => {
         const table = await fetch(`http://127.0.0.1:${port}/haproxy;csv`).then(
-          (answer) => answer.text(),
+          (response) => response.text(),
           () => '',
         );
         return table.split('\n').find((line) => line.startsWith('cairn,one,')) ?? '';

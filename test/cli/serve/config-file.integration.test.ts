@@ -98,7 +98,7 @@ it.each([
 });
 
 it('understands the example of the manual', async () => {
-  const page = await readFile(join(projectRoot, 'docs/OPERATING.md'), 'utf8');
+  const page = await readFile(join(projectRoot, 'docs/operating/deploy.md'), 'utf8');
   const [, example] = /```toml\n([^`]*)```/.exec(page)!;
   expect(await settings(example!)).toMatchObject({ data: '/var/lib/cairn' });
 });

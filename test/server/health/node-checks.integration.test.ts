@@ -60,7 +60,7 @@ it('documents every condition', () => {
   const folder = 'src/server/health';
   const sources = readdirSync(join(projectRoot, folder)).map((name) => readProjectFile(`${folder}/${name}`));
   const codes = sources.flatMap((text) => [...text.matchAll(/\bcode: '(\w+)'/g)].map(([, code]) => code));
-  const page = readProjectFile('docs/HEALTH.md');
+  const page = readProjectFile('docs/reference/conditions.md');
   expect(codes.length).toBeGreaterThan(20);
   expect(codes.filter((code) => code !== 'unavailable' && !page.includes(`\`${code}\``))).toEqual([]);
 });
