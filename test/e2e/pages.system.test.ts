@@ -478,7 +478,9 @@ describe('commands in sentences and tables', () => {
       if (!/^[a-z]+$/.test(command)) continue;
       const help = await helpOf(command);
       const isGroup = next !== undefined && new RegExp(`^  ${next} `, 'm').test(help.split('Commands:')[1] ?? '');
-      const options = isGroup ? await helpOf(command, next) : help;
+      const own = isGroup ? await helpOf(command, next) : help;
+      // These two also accept the server's flags, which their help omits.
+      const options = ['fsck', 'rebuild'].includes(command) ? own + (await helpOf('serve')) : own;
       const unknown = words.filter((word) => word.startsWith('--') && !options.includes(` ${word.split('=')[0]} `));
       if (!help.startsWith(`Usage: cairn ${command}`) || unknown.length > 0) wrong.push(`${page}: ${words.join(' ')}`);
     }
