@@ -5,7 +5,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import { connectionOfRequest } from '../common/peer.js';
+import { connectionOfRequest } from '../rpc/call/peer.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';

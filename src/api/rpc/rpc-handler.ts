@@ -15,10 +15,9 @@ import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
 import { nobody, type Principal } from '../auth/principal.js';
-import { connectionOfRequest, sessionOf } from '../common/peer.js';
+import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
-import { failResponse } from '../listener/contain-errors.js';
 import { refusalOf } from './call/call-ending.js';
 import { callInterceptor } from './call/call-interceptor.js';
 import { callRecorder } from './call/call-recorder.js';
@@ -26,13 +25,14 @@ import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { withPlainMessage } from './call/grpc-message.js';
 import { MessageCost, messageLimitsOf } from './call/message-limits.js';
+import { connectionOfRequest, sessionOf } from './call/peer.js';
 import { RequestBody } from './call/request-body.js';
 import { mendHeader } from './call/request-header.js';
 import { type CallRecord, nodeRequestKey, type RpcDeps } from './call/rpc-deps.js';
 import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
-import { rpcRoutes } from './rpc-routes.js';
+import { rpcRoutes } from './rpc-services.js';
 
 /** Larger than any answer, so that none is compressed. Routes whose answers shrink well set a lower bound. */
 const compressNothing = 0xffff_ffff;

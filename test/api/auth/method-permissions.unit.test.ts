@@ -1,7 +1,7 @@
 import { createConnectRouter } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
-import { rpcRoutes } from '../../../src/api/rpc/rpc-routes.js';
+import { rpcRoutes } from '../../../src/api/rpc/rpc-services.js';
 import { testAccounts } from '../../support/accounts.js';
 import { testParts } from '../rpc/rpc-server.js';
 

@@ -11,10 +11,10 @@ import {
   type ListRequest,
   type StatRequest,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
-import { isLocalPeer } from '../../common/peer.js';
 import { concurrently } from '../call/concurrently.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
+import { isLocalPeer } from '../call/peer.js';
 import type { RpcDeps } from '../call/rpc-deps.js';
 import { batchCall } from './batch-call.js';
 import { batchRead } from './batch-read.js';

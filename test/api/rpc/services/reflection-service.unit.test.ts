@@ -2,7 +2,7 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { Code, createClient, createRouterTransport } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
-import { rpcRoutes } from '../../../../src/api/rpc/rpc-routes.js';
+import { rpcRoutes } from '../../../../src/api/rpc/rpc-services.js';
 import {
   ServerReflection,
   type ServerReflectionRequest,

@@ -4,7 +4,7 @@
 import type { Logger } from '../../base/logger.js';
 import { errorCodes } from '../../lib/http2/protocol.js';
 import type { ServerStream } from '../../lib/http2/server-stream.js';
-import type { NodeResponse } from '../common/request-listener.js';
+import type { NodeResponse } from './request-listener.js';
 
 export function logException(logger: Logger, error: unknown): void {
   logger.error({ err: error }, 'an exception ended a request');

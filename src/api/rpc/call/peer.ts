@@ -3,10 +3,10 @@
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
 import ipaddr from 'ipaddr.js';
-import type { SocketAddressSchema } from '../../gen/zako/v1/net/net_pb.js';
-import { type Connection, connectionOf } from '../auth/connection.js';
-import { nodeRequestKey, type SocketEndpoint } from '../rpc/call/rpc-deps.js';
-import type { NodeRequest } from './request-listener.js';
+import type { SocketAddressSchema } from '../../../gen/zako/v1/net/net_pb.js';
+import { type Connection, connectionOf } from '../../auth/connection.js';
+import type { NodeRequest } from '../../common/request-listener.js';
+import { nodeRequestKey, type SocketEndpoint } from './rpc-deps.js';
 
 /** Stands for the HTTP/2 connection that a request came on. */
 export function sessionOf(request: NodeRequest | undefined): object | undefined {
