@@ -2,7 +2,24 @@
 
 import type { ErrorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { CallRecord } from '../rpc/call/rpc-deps.js';
+
+/** One finished call, for logs and metrics. */
+export interface CallRecord {
+  readonly id: string;
+  /** `ip:port` of the caller, or empty when it was gone already. */
+  readonly peer: string;
+  /** Name of the account that made the call; empty when the call needed none, or was not admitted. */
+  readonly account: string;
+  readonly protocol: 'connect' | 'grpc' | 'grpc-web';
+  /** `package.Service/Method`. */
+  readonly method: string;
+  /** `ok`, or the Connect code's name (`not_found`); `unknown` for requests that failed before they reached a method. */
+  readonly code: string;
+  /** Bytes of the request's and the response's body. */
+  readonly bytesIn: number;
+  readonly bytesOut: number;
+  readonly milliseconds: number;
+}
 
 /** One finished call. Over REST `method` is the HTTP method and the route, as in `PUT /blobs/{hash}`. */
 export type Call = CallRecord | OtherCall;

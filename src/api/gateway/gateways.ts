@@ -1,20 +1,24 @@
-// Which gateways there are over HTTP. That of `bazel` is an RPC service: see `remote-execution/remote-execution.ts`.
-
-import type { Route } from '../http/router.js';
-import type { GatewayDeps, GatewayName } from './gateway-deps.js';
+import type { Gateway, GatewayName } from './gateway-deps.js';
 import { gitLfsRoutes } from './git-lfs/git-lfs.js';
 import { httpCacheRoutes } from './http-cache/http-cache.js';
 import { nxRoutes } from './nx/nx.js';
+import { remoteExecution } from './remote-execution/remote-execution.js';
 import { turborepoRoutes } from './turborepo/turborepo.js';
 
-const routesOf: Readonly<Record<GatewayName, (deps: GatewayDeps) => Route[]>> = {
-  bazel: () => [],
-  http: httpCacheRoutes,
-  turbo: turborepoRoutes,
-  nx: nxRoutes,
-  lfs: gitLfsRoutes,
+const gateways: Readonly<Record<GatewayName, Gateway>> = {
+  bazel: remoteExecution,
+  http: { routes: httpCacheRoutes },
+  turbo: { routes: turborepoRoutes },
+  nx: { routes: nxRoutes },
+  lfs: { routes: gitLfsRoutes },
 };
 
-export function gatewayRoutes(names: readonly GatewayName[], deps: GatewayDeps): Route[] {
-  return names.flatMap((name) => routesOf[name](deps));
+/** Combines the enabled gateways into one. */
+export function enabledGateways(names: readonly GatewayName[]): Required<Gateway> {
+  const enabled = [...new Set(names)].map((name) => gateways[name]);
+  return {
+    routes: (deps) => enabled.flatMap((gateway) => gateway.routes?.(deps) ?? []),
+    services: (deps, rpc) => enabled.flatMap((gateway) => gateway.services?.(deps, rpc) ?? []),
+    fastPathMethods: (deps, rpc) => enabled.flatMap((gateway) => gateway.fastPathMethods?.(deps, rpc) ?? []),
+  };
 }

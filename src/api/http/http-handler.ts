@@ -7,12 +7,12 @@ import type { Logger } from '../../base/logger.js';
 import { type AnonymousRequests, markAnonymous } from '../auth/anonymous-requests.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import type { Connection } from '../auth/connection.js';
+import { connectionOf } from '../auth/connection.js';
 import { nobody } from '../auth/principal.js';
 import type { CallObserver } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
-import { connectionOfRequest } from '../rpc/call/peer.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
 import { answerPlainGet } from './plain-get.js';
 import type { HttpResponse } from './response.js';
@@ -87,7 +87,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
         exchange.header('accept'),
       );
       if (describeError !== undefined) exchange.describeError = describeError;
-      const connection = connectionOfRequest(request);
+      const connection = connectionOf(request.socket);
       run(exchange, connection, {
         name,
         async handle() {
@@ -110,7 +110,7 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
     },
     refuse(request, response, error) {
       const exchange = new Exchange(request, response, deps);
-      run(exchange, connectionOfRequest(request), {
+      run(exchange, connectionOf(request.socket), {
         name: 'refused',
         handle() {
           throw error;

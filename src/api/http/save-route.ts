@@ -5,7 +5,7 @@ import { concatBytes } from '../../base/bytes.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Authorizer } from '../auth/authorizer.js';
-import { connectionOfRequest } from '../rpc/call/peer.js';
+import { connectionOf } from '../auth/connection.js';
 import type { Exchange } from './exchange.js';
 import { readBody } from './request-body.js';
 import type { Found, Route } from './router.js';
@@ -29,7 +29,7 @@ export function saveRoute({ authorizer, find }: SaveRouteDeps): Route {
           const [path = '', token = '', name = ''] = ['path', 'token', 'name'].map((field) => form.get(field) ?? '');
           exchange.becomeGet(path);
           const { need, handle } = find(exchange.path);
-          const { address, certificateName } = connectionOfRequest(exchange.request);
+          const { address, certificateName } = connectionOf(exchange.request.socket);
           const caller = { authorization: `Bearer ${token}`, address, certificateName };
           exchange.admitted(authorizer, await authorizer.admit(caller, need), need);
           const { headers, ...answer } = await handle(exchange);

@@ -13,8 +13,10 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { markAnonymous } from '../auth/anonymous-requests.js';
 import { authorizationOf, challengeFor } from '../auth/challenge.js';
+import { connectionOf } from '../auth/connection.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
 import { nobody, type Principal } from '../auth/principal.js';
+import type { CallRecord } from '../common/call-log.js';
 import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
@@ -24,15 +26,15 @@ import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
 import { withPlainMessage } from './call/grpc-message.js';
-import { MessageCost, messageLimitsOf } from './call/message-limits.js';
-import { connectionOfRequest, sessionOf } from './call/peer.js';
+import { MessageCost, type MessageLimitTable, messageLimitsOf } from './call/message-limits.js';
+import { nodeRequestKey, sessionOf } from './call/peer.js';
 import { RequestBody } from './call/request-body.js';
 import { mendHeader } from './call/request-header.js';
-import { type CallRecord, nodeRequestKey, type RpcDeps } from './call/rpc-deps.js';
+import type { RpcDeps } from './call/rpc-deps.js';
+import { type RpcService, rpcRoutes } from './call/rpc-service.js';
 import { decodeText, encodeText, textAnswerType } from './call/web-text.js';
 import { wholeMessages } from './call/whole-messages.js';
 import type { FastPath } from './fast-path/fast-path.js';
-import { rpcRoutes } from './rpc-services.js';
 
 /** Larger than any answer, so that none is compressed. Routes whose answers shrink well set a lower bound. */
 const compressNothing = 0xffff_ffff;
@@ -43,9 +45,9 @@ const compressNothing = 0xffff_ffff;
  */
 export function rpcHandler(
   deps: RpcDeps,
+  services: readonly RpcService[],
   fallback: RequestListener,
   lane?: FastPath,
-  routes = rpcRoutes(deps),
 ): RequestListener {
   const router = createConnectRouter({
     acceptCompression: [compressionGzip],
@@ -54,7 +56,8 @@ export function rpcHandler(
     shutdownSignal: deps.shutdown,
     interceptors: [callInterceptor(deps)],
   });
-  routes(router);
+  rpcRoutes(services)(router);
+  const limitTables = new Map(services.map(({ descriptor, messageLimits }) => [descriptor, messageLimits]));
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
   return (request, response) => {
     const handler = handlers.get(request.url?.split('?', 1)[0] ?? '');
@@ -64,7 +67,9 @@ export function rpcHandler(
     }
     const serveOnFastPath = lane?.matchRequest(request, response);
     if (serveOnFastPath === undefined)
-      answer(deps, handler, request, response).catch((error) => failResponse(deps.logger, response, error));
+      answer(deps, handler, limitTables.get(handler.service), request, response).catch((error) =>
+        failResponse(deps.logger, response, error),
+      );
     else serveOnFastPath();
   };
 }
@@ -72,6 +77,7 @@ export function rpcHandler(
 async function answer(
   deps: RpcDeps,
   handler: UniversalHandler,
+  limitTable: MessageLimitTable | undefined,
   request: NodeRequest,
   response: NodeResponse,
 ): Promise<void> {
@@ -83,7 +89,7 @@ async function answer(
     code: undefined,
     held,
   };
-  const connection = connectionOfRequest(request);
+  const connection = connectionOf(request.socket);
   const record = callRecorder(deps, call, { peer: connection.peer, protocol: protocolOf(request) });
   const values = createContextValues().set(nodeRequestKey, request).set(callStateKey, call);
   let received: UniversalServerRequest;
@@ -137,7 +143,7 @@ async function answer(
       pieces: isText ? decodeText(body) : body,
       method: handler.method,
       header: received.header,
-      cost: new MessageCost(messageLimitsOf(call.method), held),
+      cost: new MessageCost(messageLimitsOf(call.method, limitTable), held),
       onRead(isInsideMessage) {
         body.mayBeIdle = handler.method.methodKind === 'bidi_streaming' && !isInsideMessage;
       },

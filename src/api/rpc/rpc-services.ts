@@ -1,6 +1,5 @@
 // Which services there are. The one place that knows them all.
 
-import type { ConnectRouter } from '@connectrpc/connect';
 import { limits } from '../../base/limits.js';
 import { AccountService } from '../../gen/cairn/v1/account_service_pb.js';
 import { AgentService } from '../../gen/cairn/v1/agent_service_pb.js';
@@ -20,87 +19,81 @@ import { ServerReflection as ServerReflectionAlpha } from '../../gen/grpc/reflec
 import { StorageService } from '../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
-import { addRemoteExecution, remoteExecutionServices } from '../gateway/remote-execution/remote-execution.js';
-import { blobService } from './blobs/blob-service.js';
-import { casService } from './blobs/cas-service.js';
+import type { KvStore } from '../../meta/kv.js';
+import type { Members } from '../../meta/raft/members.js';
+import type { NumberedFiles } from '../../names/block/numbered-files.js';
+import type { LiveStreams } from '../../names/stream/live-streams.js';
+import type { ServingState } from '../common/serving-state.js';
+import { type BlobServiceDeps, blobService } from './blobs/blob-service.js';
+import { type CasServiceDeps, casService } from './blobs/cas-service.js';
 import { transportService } from './blobs/transport-service.js';
-import type { RpcDeps } from './call/rpc-deps.js';
-import { eventService } from './events/event-service.js';
-import { accountService } from './services/account-service.js';
-import { agentService } from './services/agent-service.js';
+import { type RpcService, rpcService } from './call/rpc-service.js';
+import { type EventDeps, eventService } from './events/event-service.js';
+import { type AccountServiceDeps, accountService } from './services/account-service.js';
+import { type AgentDeps, agentService } from './services/agent-service.js';
 import { blockService } from './services/block-service.js';
-import { clusterService } from './services/cluster-service.js';
+import { type ClusterDeps, clusterService } from './services/cluster-service.js';
 import { DescriptorCatalog } from './services/descriptor-catalog.js';
 import { healthService } from './services/health-service.js';
 import { memberService } from './services/member-service.js';
 import { metaService } from './services/meta-service.js';
+import type { TreeServiceDeps } from './services/named-tree-calls.js';
 import { reflectionService, reflectionServiceAlpha } from './services/reflection-service.js';
-import { retentionService } from './services/retention-service.js';
-import { scrubService } from './services/scrub-service.js';
+import { type RetentionDeps, retentionService } from './services/retention-service.js';
+import { type ScrubDeps, scrubService } from './services/scrub-service.js';
 import { storageService } from './services/storage-service.js';
-import { streamService } from './services/stream-service.js';
+import { type StreamServiceDeps, streamService } from './services/stream-service.js';
 import { treeService } from './services/tree-service.js';
 
-/** Answers of names and text are compressed for clients that accept it; blobs hardly shrink, and digests not at all. */
+/** The server offers a service only if its optional field is set. */
+export interface ServiceDeps extends BlobServiceDeps, CasServiceDeps, TreeServiceDeps {
+  readonly serving: ServingState;
+  readonly accounts?: Pick<AccountServiceDeps, 'accounts' | 'signIn'> | undefined;
+  readonly kv?: KvStore | undefined;
+  readonly cluster?: ClusterDeps | undefined;
+  readonly events?: EventDeps | undefined;
+  /** Set if the metadata is replicated with Raft. */
+  readonly members?: Members | undefined;
+  readonly retention?: RetentionDeps | undefined;
+  readonly scrub?: ScrubDeps | undefined;
+  readonly numberedFiles?: NumberedFiles | undefined;
+  readonly streams?: LiveStreams | undefined;
+  /** Counts the readers of a stream on other nodes. Undefined for calls from nodes, which count for themselves. */
+  readonly readersElsewhere?: StreamServiceDeps['readersElsewhere'];
+  /** Set only for calls from other nodes. */
+  readonly agent?: AgentDeps | undefined;
+}
+
+/** Responses with names and text are compressed if the client accepts it. Blobs and digests are not worth compressing. */
 const asText = { compressMinBytes: limits.responseCompressBytesMin };
 
-export function rpcRoutes(deps: RpcDeps): (router: ConnectRouter) => void {
-  // Reflection and health name only the services that this server has.
-  const catalog = new DescriptorCatalog([
-    ContentAddressableStorage,
-    Transport,
-    BlobService,
-    TreeService,
-    ...(deps.accounts === undefined ? [] : [AccountService]),
-    ...(deps.kv === undefined ? [] : [MetaService]),
-    ...(deps.cluster === undefined ? [] : [ClusterService]),
-    ...(deps.events === undefined ? [] : [EventService]),
-    ...(deps.members === undefined ? [] : [MemberService]),
-    ...(deps.retention === undefined ? [] : [RetentionService]),
-    ...(deps.scrub === undefined ? [] : [ScrubService]),
-    ...(deps.agent === undefined ? [] : [AgentService]),
-    ...(deps.numberedFiles === undefined ? [] : [StorageService, BlockService]),
-    ...(deps.remoteExecution === undefined ? [] : remoteExecutionServices),
-    ...(deps.streams === undefined ? [] : [StreamService]),
-    Health,
-    ServerReflection,
-    ServerReflectionAlpha,
-  ]);
-  const { serviceNames } = catalog;
-  return (router) => {
-    if (deps.accounts !== undefined) {
-      router.service(AccountService, accountService({ ...deps.accounts, clock: deps.clock }), asText);
-    }
-    if (deps.cluster !== undefined) {
-      router.service(ClusterService, clusterService({ ...deps, ...deps.cluster }), asText);
-    }
-    if (deps.events !== undefined) router.service(EventService, eventService({ ...deps, ...deps.events }), asText);
-    if (deps.members !== undefined) router.service(MemberService, memberService(deps.members), asText);
-    if (deps.kv !== undefined) router.service(MetaService, metaService({ ...deps, kv: deps.kv }), asText);
-    if (deps.retention !== undefined) {
-      router.service(RetentionService, retentionService({ ...deps, ...deps.retention }), asText);
-    }
-    if (deps.scrub !== undefined) {
-      router.service(ScrubService, scrubService({ ...deps, ...deps.scrub }), asText);
-    }
-    if (deps.numberedFiles !== undefined) {
-      router.service(StorageService, storageService({ ...deps, numberedFiles: deps.numberedFiles }));
-      router.service(BlockService, blockService(deps.numberedFiles), asText);
-    }
-    if (deps.remoteExecution !== undefined) addRemoteExecution(router, deps.remoteExecution, deps);
-    if (deps.streams !== undefined) {
-      router.service(StreamService, streamService({ ...deps, streams: deps.streams }));
-    }
-    if (deps.agent !== undefined) {
-      router.service(AgentService, agentService({ ...deps.agent, serving: deps.serving }));
-    }
-    router
-      .service(ContentAddressableStorage, casService(deps))
-      .service(Transport, transportService(deps))
-      .service(BlobService, blobService(deps))
-      .service(TreeService, treeService(deps), asText)
-      .service(Health, healthService({ serving: deps.serving, serviceNames }))
-      .service(ServerReflection, reflectionService(catalog), asText)
-      .service(ServerReflectionAlpha, reflectionServiceAlpha(catalog), asText);
-  };
+/** Returns Cairn's own services and those of the gateways, plus health and reflection, which list them all. */
+export function rpcServices(deps: ServiceDeps, ofGateways: readonly RpcService[] = []): RpcService[] {
+  const { accounts, kv, cluster, events, members, retention, scrub, numberedFiles, streams, agent, serving } = deps;
+  const services = [
+    rpcService(ContentAddressableStorage, casService(deps)),
+    rpcService(Transport, transportService(deps)),
+    rpcService(BlobService, blobService(deps)),
+    rpcService(TreeService, treeService(deps), asText),
+    accounts && rpcService(AccountService, accountService({ ...accounts, clock: deps.clock }), asText),
+    kv && rpcService(MetaService, metaService({ ...deps, kv }), asText),
+    cluster && rpcService(ClusterService, clusterService({ ...deps, ...cluster }), asText),
+    events && rpcService(EventService, eventService({ ...deps, ...events }), asText),
+    members && rpcService(MemberService, memberService(members), asText),
+    retention && rpcService(RetentionService, retentionService({ ...deps, ...retention }), asText),
+    scrub && rpcService(ScrubService, scrubService({ ...deps, ...scrub }), asText),
+    agent && rpcService(AgentService, agentService({ ...agent, serving })),
+    numberedFiles && rpcService(StorageService, storageService({ ...deps, numberedFiles })),
+    numberedFiles && rpcService(BlockService, blockService(numberedFiles), asText),
+    streams && rpcService(StreamService, streamService({ ...deps, streams })),
+    ...ofGateways,
+  ].filter((service) => service !== undefined);
+  const descriptors = services.map(({ descriptor }) => descriptor);
+  const catalog = new DescriptorCatalog([...descriptors, Health, ServerReflection, ServerReflectionAlpha]);
+  return [
+    ...services,
+    rpcService(Health, healthService({ serving, serviceNames: catalog.serviceNames })),
+    rpcService(ServerReflection, reflectionService(catalog), asText),
+    rpcService(ServerReflectionAlpha, reflectionServiceAlpha(catalog), asText),
+  ];
 }

@@ -8,10 +8,13 @@ import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Authorizer } from '../auth/authorizer.js';
 import { permissionOfMethod } from '../auth/method-permissions.js';
 import { everybody } from '../auth/principal.js';
-import type { Admission, RpcDeps } from './call/rpc-deps.js';
-import { looksLikeToken } from './call/transport-tokens.js';
+import type { Admission } from './call/rpc-deps.js';
+import type { TokenHolders } from './call/token-holders.js';
+import { looksLikeToken, type TransportTokens } from './call/transport-tokens.js';
 
-export interface AdmissionDeps extends Pick<RpcDeps, 'tokens' | 'tokenHolders'> {
+export interface AdmissionDeps {
+  readonly tokens: TransportTokens;
+  readonly tokenHolders: TokenHolders;
   readonly authorizer: Authorizer;
   /** `required`: Transport calls without a good token are refused. `optional`: unknown tokens are ignored and counted. */
   readonly transportTokens: 'optional' | 'required';

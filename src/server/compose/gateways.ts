@@ -1,8 +1,10 @@
 // Puts together what build tools are answered with: blobs under their SHA-256, and references.
 
-import type { GatewayDeps, GatewayReading } from '../../api/gateway/gateway-deps.js';
-import { gatewayRoutes } from '../../api/gateway/gateways.js';
+import type { GatewayDeps, GatewayReading, GatewayRpcDeps } from '../../api/gateway/gateway-deps.js';
+import { enabledGateways } from '../../api/gateway/gateways.js';
 import type { Route } from '../../api/http/router.js';
+import type { RpcService } from '../../api/rpc/call/rpc-service.js';
+import type { LaneMethod } from '../../api/rpc/fast-path/method.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { KeyRecordStore, ListableKeyRecords } from '../../base/key-record-store.js';
@@ -38,8 +40,8 @@ export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retenti
 
 export interface Gateways {
   readonly routes: readonly Route[];
-  /** Undefined where that gateway is off. */
-  readonly remoteExecution: GatewayDeps | undefined;
+  services(rpc: GatewayRpcDeps): RpcService[];
+  fastPathMethods(rpc: GatewayRpcDeps): LaneMethod[];
   close(): Promise<void>;
 }
 
@@ -85,9 +87,11 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
   };
   const stale = own instanceof LocalStore ? staleNotes(own, deps) : undefined;
   stale?.start();
+  const gateways = enabledGateways(config.gateways);
   return {
-    routes: gatewayRoutes(config.gateways, gatewayDeps),
-    remoteExecution: config.gateways.includes('bazel') ? gatewayDeps : undefined,
+    routes: gateways.routes(gatewayDeps),
+    services: (rpc) => gateways.services(gatewayDeps, rpc),
+    fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
     close: async () => stale?.close(),
   };
 }

@@ -19,8 +19,10 @@ import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../api/rpc/call/token-holders.js';
 import type { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
+import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
 import { admission } from '../../api/rpc/token-admission.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
@@ -118,9 +120,11 @@ export function composeFaces(deps: FacesDeps): Faces {
     ...{ ...calls, files, cluster: cluster.cluster, authorizer, clock, logger },
     budget: new ByteBudget(limits.lmofHeldBytesMax),
   });
-  const rpcDeps: RpcDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
-  const lane = config.lane ? new FastPath(rpcDeps) : undefined;
-  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, fallback, lane);
+  const rpcDeps: RpcDeps & ServiceDeps = { ...rpcPartsOf(deps), ...blobs, ...calls, shutdown: shutdown.signal };
+  const services = rpcServices(rpcDeps, deps.gateways?.services(rpcDeps));
+  const methods = [...ownMethods(rpcDeps), ...(deps.gateways?.fastPathMethods(rpcDeps) ?? [])];
+  const lane = config.lane ? new FastPath(rpcDeps, methods) : undefined;
+  const rpc = (fallback: RequestListener) => rpcHandler(rpcDeps, services, fallback, lane);
 
   const verifyNode = (token: string) => accounts.signed.verify(token, ['node']);
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
@@ -170,7 +174,6 @@ function rpcPartsOf(deps: FacesDeps) {
     readersElsewhere: readersElsewhere({ opened: deps.nodes, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
-    remoteExecution: deps.gateways?.remoteExecution,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
     completeTrees:
       own instanceof LocalStore && copies === undefined ? new CompleteTrees(() => own.deletedCount) : undefined,

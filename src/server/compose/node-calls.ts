@@ -1,11 +1,14 @@
 // Puts together what answers the other nodes of the cluster: the services and the lane that clients use, over this node's own
 // store alone, and AgentService.
 
+import type { RequestListener } from '../../api/common/request-listener.js';
 import type { HttpHandler } from '../../api/http/http-handler.js';
 import type { NodeCalls } from '../../api/listener/dispatcher.js';
 import type { RpcDeps } from '../../api/rpc/call/rpc-deps.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
+import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
 import type { AgentDeps } from '../../api/rpc/services/agent-service.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
@@ -22,10 +25,10 @@ interface LocalReplicaDeps extends Pick<AgentDeps, 'store' | 'clock' | 'beginHol
 export interface NodeCallsDeps {
   readonly config: Pick<ServerConfig, 'lane'>;
   /** What clients are answered with. */
-  readonly clients: RpcDeps;
+  readonly clients: RpcDeps & ServiceDeps;
   /** This node's own. Nobody asks here what needs its blobs: the calling node has done so. */
   readonly store: BlobStore;
-  readonly outboards: RpcDeps['outboards'];
+  readonly outboards: ServiceDeps['outboards'];
   readonly admit: RpcDeps['admit'];
   readonly agent: AgentDeps | undefined;
   readonly http: Pick<HttpHandler, 'refuse'>;
@@ -49,7 +52,7 @@ export function agentParts({ config, store, clock, beginHold, copies }: LocalRep
 
 export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
   const { config, clients, store, outboards, admit, agent, http } = deps;
-  const rpcDeps: RpcDeps = {
+  const rpcDeps: RpcDeps & ServiceDeps = {
     ...clients,
     ...{ store, outboards, admit, agent },
     keptUntil: undefined,
@@ -61,11 +64,11 @@ export function composeNodeCalls(deps: NodeCallsDeps): NodeCalls {
     members: undefined,
     retention: undefined,
     scrub: undefined,
-    remoteExecution: undefined,
     readersElsewhere: undefined,
     completeTrees: undefined,
   };
-  const lane = config.lane ? new FastPath(rpcDeps) : undefined;
+  const lane = config.lane ? new FastPath(rpcDeps, ownMethods(rpcDeps)) : undefined;
   const notFound = new CairnError('not_found', 'nodes are answered by RPC alone');
-  return { lane, handler: rpcHandler(rpcDeps, (request, response) => http.refuse(request, response, notFound), lane) };
+  const refuse: RequestListener = (request, response) => http.refuse(request, response, notFound);
+  return { lane, handler: rpcHandler(rpcDeps, rpcServices(rpcDeps), refuse, lane) };
 }

@@ -10,6 +10,7 @@ import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.j
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
+import { enabledGateways } from '../../api/gateway/gateways.js';
 import { type HttpHandler, httpHandler } from '../../api/http/http-handler.js';
 import { routerRows } from '../../api/http/v1/api-route.js';
 import { fileContentRoute } from '../../api/http/v1/file-content-route.js';
@@ -24,8 +25,10 @@ import {
 } from '../../api/listener/dispatcher.js';
 import type { ProtocolListenerDeps } from '../../api/listener/protocol-listener.js';
 import { createMetrics, type Metrics } from '../../api/metrics/metrics.js';
-import type { Admission, FastPathDeps } from '../../api/rpc/call/rpc-deps.js';
+import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { FastPath } from '../../api/rpc/fast-path/fast-path.js';
+import type { LaneMethod } from '../../api/rpc/fast-path/method.js';
+import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -140,7 +143,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     admit: (caller, need) => (hasAccounts() ? owner.ask<Principal>('pass', { caller, need }) : everybody),
   };
   const laneDeps = {
-    ...{ clock, budget, logger, serving, nextCallId, onCall },
+    ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
     keptUntil: keptUntil(clock, numbers.leases),
     admit: ownersAdmission(owner, hasAccounts, config.transportTokens),
     shutdown: shutdown.signal,
@@ -153,13 +156,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const answerersOver = (
     store: BlobStore,
     outboards: Outboards,
-    remoteExecution?: FastPathDeps['remoteExecution'],
+    gatewayMethods: readonly LaneMethod[] = [],
   ): Answerers => {
     const over = { ...laneDeps, store, outboards };
     const files = linkedFiles(owner, { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
-      lane: new FastPath({ ...over, remoteExecution, watchRevocation: authorizer.watch }),
+      lane: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
       http: httpHandler({ ...over, authorizer, anonymous, random, metrics, apiRoutes }),
     };
   };
@@ -173,13 +176,11 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
       },
     }),
   );
-  const remoteExecution = config.gateways.includes('bazel')
-    ? gatewayReading({
-        ...{ store, keyRecords: deps.store.keyRecords, durability: config.durability },
-        countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
-      })
-    : undefined;
-  const alone = answerersOver(store, outboards, remoteExecution);
+  const reading = gatewayReading({
+    ...{ store, keyRecords: deps.store.keyRecords, durability: config.durability },
+    countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+  });
+  const alone = answerersOver(store, outboards, enabledGateways(config.gateways).fastPathMethods(reading, laneDeps));
   const { http } = alone;
   let together: Answerers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({
@@ -187,10 +188,10 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     keyTurn: () => Atomics.load(numbers.keyTurn, 0),
     clock,
   });
-  const nodeLane = new FastPath({
-    ...{ ...laneDeps, outboards, store: deps.own },
-    ...{ keptUntil: undefined, admit: nodeAdmission(nodeAuthorizer) },
-  });
+  const nodeLane = new FastPath(
+    { ...laneDeps, admit: nodeAdmission(nodeAuthorizer) },
+    ownMethods({ ...laneDeps, outboards, store: deps.own, keptUntil: undefined }),
+  );
   const answerers = () => (isReplicated() ? together : alone);
   const cors = createCors(config.corsOrigins);
   const guardFor = guardsFor(config);

@@ -1,14 +1,15 @@
 import { createConnectRouter } from '@connectrpc/connect';
 import { expect, it } from 'vitest';
 import { permissionOfMethod } from '../../../src/api/auth/method-permissions.js';
-import { rpcRoutes } from '../../../src/api/rpc/rpc-services.js';
+import { rpcRoutes } from '../../../src/api/rpc/call/rpc-service.js';
+import { rpcServices } from '../../../src/api/rpc/rpc-services.js';
 import { testAccounts } from '../../support/accounts.js';
 import { testParts } from '../rpc/rpc-server.js';
 
 it('every method says what it needs, and nothing more is public than has to be', async () => {
   const { accounts, signIn } = await testAccounts();
   const router = createConnectRouter();
-  rpcRoutes(testParts({ accounts: { accounts, signIn } }).deps)(router);
+  rpcRoutes(rpcServices(testParts({ accounts: { accounts, signIn } }).deps))(router);
   const methods = router.handlers.map(({ requestPath }) => requestPath.slice(1));
   expect(methods.filter((method) => permissionOfMethod(method) === 'public').sort()).toEqual([
     'cairn.v1.AccountService/Login',

@@ -5,7 +5,6 @@ import { connect as connectSocket } from 'node:net';
 import { create, toBinary } from '@bufbuild/protobuf';
 import { Code } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
-import type { RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
 import { systemClock } from '../../../src/base/clock.js';
 import { CairnError } from '../../../src/base/errors.js';
 import { limits } from '../../../src/base/limits.js';
@@ -14,6 +13,7 @@ import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { chunkMessage, freshBlob, metadataMessage, sequence, uploadMessages } from '../../conformance/wire-blobs.js';
 import { faces } from '../../conformance/wire-faces.js';
 import { useRpcServer } from './rpc-clients.js';
+import type { GivenDeps } from './rpc-server.js';
 import { WatchedStore } from './watched-store.js';
 
 const everyWay = faces.filter(({ isJson, name }) => !isJson && !name.includes('gzip')).map(({ name }) => ({ name }));
@@ -188,7 +188,7 @@ describe.each([{ withLane: true }, { withLane: false }])('with the lane: $withLa
 
   describe('an upload that is answered before its end', () => {
     /** Begins an upload of a blob that is there already, on a socket of its own, and waits for its answer. */
-    async function beginUpload(given: Partial<RpcDeps> = {}) {
+    async function beginUpload(given: GivenDeps = {}) {
       const { server, cleanUp } = await setUp(given);
       const blob = freshBlob(200_000);
       await server.deps.store.write(blob.bytes);

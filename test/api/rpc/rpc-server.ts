@@ -2,14 +2,17 @@
 
 import { AnonymousRequests } from '../../../src/api/auth/anonymous-requests.js';
 import { openGate } from '../../../src/api/auth/authorizer.js';
+import type { CallRecord } from '../../../src/api/common/call-log.js';
 import type { RequestListener } from '../../../src/api/common/request-listener.js';
 import { ServingState } from '../../../src/api/common/serving-state.js';
 import { createProtocolListener, type Http2Kind } from '../../../src/api/listener/protocol-listener.js';
-import type { CallRecord, RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
+import type { RpcDeps } from '../../../src/api/rpc/call/rpc-deps.js';
 import { TokenHolders } from '../../../src/api/rpc/call/token-holders.js';
 import { TransportTokens } from '../../../src/api/rpc/call/transport-tokens.js';
 import { FastPath } from '../../../src/api/rpc/fast-path/fast-path.js';
+import { ownMethods } from '../../../src/api/rpc/fast-path/own-methods.js';
 import { rpcHandler } from '../../../src/api/rpc/rpc-handler.js';
+import { rpcServices, type ServiceDeps } from '../../../src/api/rpc/rpc-services.js';
 import { type AdmissionDeps, admission } from '../../../src/api/rpc/token-admission.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { systemClock } from '../../../src/base/clock.js';
@@ -22,14 +25,14 @@ import { Outboards } from '../../../src/store/cas/outboards/outboards.js';
 export interface RpcServer {
   readonly baseUrl: string;
   readonly port: number;
-  readonly deps: RpcDeps;
+  readonly deps: RpcDeps & ServiceDeps;
   readonly calls: CallRecord[];
   /** What went to the log as an error. */
   readonly errors: object[];
   stop(): Promise<void>;
 }
 
-export interface GivenDeps extends Partial<RpcDeps & AdmissionDeps> {
+export interface GivenDeps extends Partial<RpcDeps & ServiceDeps & AdmissionDeps> {
   readonly withLane?: boolean;
   readonly http2?: Http2Kind;
 }
@@ -41,15 +44,15 @@ export function testParts({
   transportTokens = 'optional',
   store = new MemoryStore(),
   ...given
-}: Partial<RpcDeps & AdmissionDeps> = {}): {
-  readonly deps: RpcDeps;
+}: Partial<RpcDeps & ServiceDeps & AdmissionDeps> = {}): {
+  readonly deps: RpcDeps & ServiceDeps;
   readonly calls: CallRecord[];
   readonly errors: object[];
 } {
   const calls: CallRecord[] = [];
   const errors: object[] = [];
   let callId = 0;
-  const deps: RpcDeps = {
+  const deps: RpcDeps & ServiceDeps = {
     store,
     outboards: new Outboards(store),
     logger: { error: (fields) => void errors.push(fields), warn: () => {} },
@@ -75,13 +78,13 @@ export function testParts({
 /** Serves uploads and downloads on the lane, unless told not to. */
 export async function startRpcServer({ withLane = true, http2, ...given }: GivenDeps = {}): Promise<RpcServer> {
   const { deps, calls, errors } = testParts(given);
-  const lane = withLane ? new FastPath(deps) : undefined;
+  const lane = withLane ? new FastPath(deps, ownMethods(deps)) : undefined;
   const notFound: RequestListener = (_request, response) => {
     response.writeHead(404);
     response.end('no RPC');
   };
   const port = createProtocolListener({
-    handler: rpcHandler(deps, notFound, lane),
+    handler: rpcHandler(deps, rpcServices(deps), notFound, lane),
     streams(stream) {
       const answer = lane?.matchStream(stream);
       answer?.({});

@@ -32,10 +32,11 @@ const wanted = fromBinary(message('ServerCompatRequest'), readInput(readInput(4)
 Object.assign(limits.ordinaryMessage, { bytesMax: wanted.messageReceiveLimit || limits.requestMessageBytesMax });
 
 const { deps } = testParts({ admit: () => everybody });
+const descriptor = registry.getService('connectrpc.conformance.v1.ConformanceService')!;
 const front = createDispatcher({
   originCheck: loopbackOriginCheck({ allowedHosts: [], corsOrigins: [] }),
   cors: createCors([]),
-  rpc: (fallback) => rpcHandler(deps, fallback, undefined, conformanceRoutes(registry)),
+  rpc: (fallback) => rpcHandler(deps, [{ descriptor, register: conformanceRoutes(registry) }], fallback),
   lane: undefined,
   nodeCalls: undefined,
   http: { handler: refuse, refuse, settled: async () => {}, gets: { admits: () => false, answer: () => false } },

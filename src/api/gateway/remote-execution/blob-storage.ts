@@ -18,10 +18,10 @@ import type { ItemStatus } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type BatchCall, batchCall } from '../../rpc/blobs/batch-call.js';
 import { type BatchReadDeps, findBlobs, type Planned, readPlanned } from '../../rpc/blobs/batch-read.js';
 import { checkedBlob, writeBatch } from '../../rpc/blobs/batch-write.js';
+import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { itemFailure, itemSuccess } from '../../rpc/blobs/item-status.js';
 import { type MissingDigestsDeps, missingIndexes } from '../../rpc/blobs/missing-digests.js';
 import { concurrently } from '../../rpc/call/concurrently.js';
-import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { spliceBlob, splitBlob } from './blob-chunks.js';
 import { walkTree } from './directory-tree.js';
@@ -32,7 +32,7 @@ export type Lookups = Pick<MissingDigestsDeps & BatchReadDeps, 'lookups' | 'nego
 
 export function blobStorageService(
   deps: GatewayReading,
-  rpc: Pick<RpcDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
+  rpc: Pick<BlobDeps, 'lookups' | 'negotiateConcurrency' | 'logger'>,
 ): ServiceImpl<typeof ContentAddressableStorage> {
   return {
     findMissingBlobs: (request, { signal }) => findMissingBlobs(deps, rpc, request, signal),

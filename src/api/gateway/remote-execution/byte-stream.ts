@@ -9,9 +9,9 @@ import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
+import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
 import { openPart } from '../../rpc/blobs/download.js';
 import { type ChunkSource, refuseExcess } from '../../rpc/blobs/upload.js';
-import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
 import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
@@ -21,7 +21,7 @@ import { compressed, compressedBound, decompressed, refuseWithoutZstd } from './
 
 export function byteStreamService(
   deps: GatewayReading,
-  flow: Pick<RpcDeps, 'budget' | 'clock'>,
+  flow: Pick<BlobDeps, 'budget' | 'clock'>,
 ): ServiceImpl<typeof ByteStream> {
   return {
     async *read(request, { signal }) {

@@ -1,7 +1,7 @@
 // The calls of build tools that come most often, on the lane. The functions that answer are those of the general handler, but for
 // the bytes of single blobs, which go the way of Transport's.
 
-import { create, type DescMethodUnary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
+import { create, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { envelopeOf } from '../../../base/envelope.js';
 import {
   ActionCache,
@@ -24,6 +24,7 @@ import type { MessageCost } from '../../rpc/call/message-limits.js';
 import { answerWithPart, messagesOf } from '../../rpc/fast-path/download.js';
 import { lookupsPerStep } from '../../rpc/fast-path/field-list.js';
 import type { LaneMethod, Serve } from '../../rpc/fast-path/method.js';
+import { laneMethod } from '../../rpc/fast-path/method.js';
 import { messageReader } from '../../rpc/fast-path/request-messages.js';
 import { laneUnary } from '../../rpc/fast-path/unary.js';
 import { type ChunkMessageForm, UploadChunks } from '../../rpc/fast-path/upload-chunks.js';
@@ -64,7 +65,7 @@ function answerToWrite(answer: MessageInitShape<typeof WriteResponseSchema>): Ui
 }
 
 export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMethod[] {
-  const read: Serve = async (_parts, call, messages) => {
+  const read: Serve = async (call, messages) => {
     const request = await messages.only('server-streaming', readReadRequest);
     const opened = await openResource(deps, request);
     if (!opened.isCompressed) return answerWithPart(call, opened, readDataTag);
@@ -73,7 +74,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMetho
     call.throwIfAborted();
     return [];
   };
-  const write: Serve = async (_parts, call, messages) => {
+  const write: Serve = async (call, messages) => {
     const first = await messages.next(readWriteRequest);
     const resource = uploadedResource(first);
     if (isWhole(first!, resource)) {
@@ -90,7 +91,7 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMetho
       batches.close();
     }
   };
-  const findMissing: Serve = async (_parts, call, messages) => {
+  const findMissing: Serve = async (call, messages) => {
     const question = await messages.only('unary', readFindMissing);
     try {
       if (!(question instanceof RemoteDigestList)) {
@@ -104,31 +105,17 @@ export function remoteMethods(deps: GatewayReading, lookups: Lookups): LaneMetho
       messages.release();
     }
   };
-  const tellResult: Serve = async (_parts, call, messages) => {
+  const tellResult: Serve = async (call, messages) => {
     const request = await messages.only('unary', readGetActionResult);
     return [envelopeOf((await getActionResult(deps, request, call)).bytes)];
   };
   const storage = ContentAddressableStorage.method;
-  const unary: readonly (readonly [DescMethodUnary, Serve])[] = [
-    [ActionCache.method.getActionResult, tellResult],
-    [storage.findMissingBlobs, findMissing],
-    [
-      storage.batchUpdateBlobs,
-      laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
-    ],
-    [
-      storage.batchReadBlobs,
-      laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
-    ],
-  ];
   return [
-    { name: `${ByteStream.typeName}/Read`, serve: read, needsHttp2: false, isUnary: false },
-    { name: `${ByteStream.typeName}/Write`, serve: write, needsHttp2: false, isUnary: false },
-    ...unary.map(([{ parent, name }, serve]) => ({
-      name: `${parent.typeName}/${name}`,
-      serve,
-      needsHttp2: false,
-      isUnary: true,
-    })),
+    laneMethod(ByteStream.method.read, read),
+    laneMethod(ByteStream.method.write, write),
+    laneMethod(ActionCache.method.getActionResult, tellResult),
+    laneMethod(storage.findMissingBlobs, findMissing),
+    laneUnary(storage.batchUpdateBlobs, (request, call) => batchUpdateBlobs(deps, request, call)),
+    laneUnary(storage.batchReadBlobs, (request, call) => batchReadBlobs(deps, lookups, request, call)),
   ];
 }

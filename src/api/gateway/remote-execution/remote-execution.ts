@@ -1,6 +1,6 @@
 // The services of the gateway `bazel`: the cache of the Remote Execution API, version 2, over gRPC.
 
-import type { ConnectRouter } from '@connectrpc/connect';
+import { Code } from '@connectrpc/connect';
 import { limits } from '../../../base/limits.js';
 import {
   ActionCache,
@@ -11,14 +11,14 @@ import {
   SymlinkAbsolutePathStrategy_Value,
 } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
-import type { RpcDeps } from '../../rpc/call/rpc-deps.js';
-import type { GatewayDeps } from '../gateway-deps.js';
+import { dataMessage, limitEntries, type MessageLimitTable } from '../../rpc/call/message-limits.js';
+import { rpcService } from '../../rpc/call/rpc-service.js';
+import type { Gateway } from '../gateway-deps.js';
 import { getActionResult, updateActionResult } from './action-cache.js';
 import { blobStorageService } from './blob-storage.js';
 import { byteStreamService } from './byte-stream.js';
+import { remoteMethods } from './fast-path-methods.js';
 import { hasZstd } from './zstd.js';
-
-export const remoteExecutionServices = [Capabilities, ActionCache, ContentAddressableStorage, ByteStream];
 
 const compressors = hasZstd ? [Compressor_Value.ZSTD] : [];
 
@@ -38,13 +38,33 @@ const capabilities = {
   highApiVersion: { major: 2, minor: 12 },
 };
 
-export function addRemoteExecution(router: ConnectRouter, deps: GatewayDeps, rpc: RpcDeps): void {
-  router
-    .service(Capabilities, { getCapabilities: () => capabilities })
-    .service(ActionCache, {
-      getActionResult: async (request, context) => (await getActionResult(deps, request, context)).message,
-      updateActionResult: (request) => updateActionResult(deps, request),
-    })
-    .service(ContentAddressableStorage, blobStorageService(deps, rpc))
-    .service(ByteStream, byteStreamService(deps, rpc));
-}
+/** In this API `resource_exhausted` means a full disk, and clients retry it, so an oversized message gets another code. */
+const code = Code.InvalidArgument;
+const storage = ContentAddressableStorage.method;
+const messageLimits: MessageLimitTable = new Map([
+  ...limitEntries(
+    { ...limits.listMessage, code },
+    storage.findMissingBlobs,
+    storage.batchReadBlobs,
+    storage.spliceBlob,
+  ),
+  ...limitEntries({ ...dataMessage, code }, storage.batchUpdateBlobs, ByteStream.method.write),
+  ...limitEntries({ ...dataMessage, code }, ActionCache.method.updateActionResult),
+]);
+
+export const remoteExecution: Gateway = {
+  services: (deps, rpc) => [
+    rpcService(Capabilities, { getCapabilities: () => capabilities }),
+    rpcService(
+      ActionCache,
+      {
+        getActionResult: async (request, context) => (await getActionResult(deps, request, context)).message,
+        updateActionResult: (request) => updateActionResult(deps, request),
+      },
+      { messageLimits },
+    ),
+    rpcService(ContentAddressableStorage, blobStorageService(deps, rpc), { messageLimits }),
+    rpcService(ByteStream, byteStreamService(deps, rpc), { messageLimits }),
+  ],
+  fastPathMethods: (deps, rpc) => remoteMethods(deps, rpc).map((method) => ({ ...method, messageLimits })),
+};

@@ -11,8 +11,8 @@ import type {
   BatchWriteResponse_Item,
   ItemStatus,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import type { BatchCall } from './batch-call.js';
+import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 import { itemFailure, itemSuccess } from './item-status.js';
 import { refuseTooMany } from './missing-digests.js';
@@ -22,7 +22,7 @@ import { refuseTooMany } from './missing-digests.js';
  * is closed; everything else is the status of an item. A blob that is there already is a success.
  */
 export async function batchWrite(
-  { store, keptUntil }: Pick<RpcDeps, 'store' | 'keptUntil'>,
+  { store, keptUntil }: Pick<BlobDeps, 'store' | 'keptUntil'>,
   { items, asParts, copiesMin }: BatchWriteRequest,
   { signal, errors }: BatchCall,
 ): Promise<BatchWritten> {

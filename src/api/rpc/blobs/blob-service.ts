@@ -11,33 +11,26 @@ import {
   type ListRequest,
   type StatRequest,
 } from '../../../gen/cairn/v1/blob_service_pb.js';
+import type { Scrubber } from '../../../store/cas/scrub/scrubber.js';
 import { concurrently } from '../call/concurrently.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { isLocalPeer } from '../call/peer.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import { batchCall } from './batch-call.js';
 import { batchRead } from './batch-read.js';
 import { batchWrite } from './batch-write.js';
+import type { BlobDeps } from './blob-deps.js';
 import { toDigestMessage } from './digest-message.js';
 import { findMissing, refuseTooMany } from './missing-digests.js';
 import { readSlice } from './read-slice.js';
 
-type Deps = Pick<
-  RpcDeps,
-  | 'store'
-  | 'keptUntil'
-  | 'outboards'
-  | 'refuseDeletion'
-  | 'logger'
-  | 'negotiateConcurrency'
-  | 'lookups'
-  | 'budget'
-  | 'clock'
-  | 'scrub'
->;
+export interface BlobServiceDeps extends BlobDeps {
+  /** Throws the error that deleting these blobs would cause; undefined if the store deletes any blob. */
+  readonly refuseDeletion?: ((hashes: readonly BlobHash[]) => Promise<void>) | undefined;
+  readonly scrub?: { readonly scrubber: Pick<Scrubber, 'checkedSince'> } | undefined;
+}
 
-export function blobService(deps: Deps): ServiceImpl<typeof BlobService> {
+export function blobService(deps: BlobServiceDeps): ServiceImpl<typeof BlobService> {
   const { store } = deps;
   return {
     findMissing: (request, { signal }) => findMissing(deps, request, signal),
@@ -65,7 +58,12 @@ function hashesOf({ hashes }: StatRequest | DeleteRequest | CheckDeleteRequest):
   return hashes.map(toHash);
 }
 
-async function statBlobs({ store, scrub }: Deps, request: StatRequest, isLocal: boolean, signal: AbortSignal) {
+async function statBlobs(
+  { store, scrub }: BlobServiceDeps,
+  request: StatRequest,
+  isLocal: boolean,
+  signal: AbortSignal,
+) {
   const hashes = hashesOf(request);
   const options: ReplicaStatOptions = {
     intent: request.withoutParts ? 'keep' : request.asParts ? 'hold' : undefined,
@@ -87,13 +85,13 @@ async function statBlobs({ store, scrub }: Deps, request: StatRequest, isLocal: 
   return { items };
 }
 
-async function localPathOf({ store }: Pick<Deps, 'store'>, hash: BlobHash): Promise<string | undefined> {
+async function localPathOf({ store }: Pick<BlobServiceDeps, 'store'>, hash: BlobHash): Promise<string | undefined> {
   const handle = await store.open(hash);
   await handle?.close();
   return handle?.localPath;
 }
 
-async function listBlobs({ store }: Deps, { pageSize, pageToken, after: start, partsOnly }: ListRequest) {
+async function listBlobs({ store }: BlobServiceDeps, { pageSize, pageToken, after: start, partsOnly }: ListRequest) {
   const count = pageCount(pageSize);
   const first = start.length === 0 ? undefined : toHash(start);
   const after = pageToken === '' ? first : toHash(decodePageToken(BlobService.typeName, pageToken));

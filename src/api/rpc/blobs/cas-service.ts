@@ -5,24 +5,22 @@ import { CairnError } from '../../../base/errors.js';
 import type { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Protocol } from '../../../gen/zako/v1/net/net_pb.js';
 import { callerKey } from '../call/call-state.js';
-import { localEndpoint, toSocketAddress } from '../call/peer.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
+import { localEndpoint, type SocketEndpoint, toSocketAddress } from '../call/peer.js';
+import type { TokenHolders } from '../call/token-holders.js';
+import type { TransportTokens } from '../call/transport-tokens.js';
 import { untilAborted } from '../call/until-aborted.js';
+import type { BlobDeps } from './blob-deps.js';
 import { missingDigests } from './missing-digests.js';
 
-type Deps = Pick<
-  RpcDeps,
-  | 'store'
-  | 'keptUntil'
-  | 'negotiateConcurrency'
-  | 'lookups'
-  | 'advertise'
-  | 'tokens'
-  | 'tokenHolders'
-  | 'recommendedConcurrency'
->;
+export interface CasServiceDeps extends BlobDeps {
+  readonly tokens: TransportTokens;
+  readonly tokenHolders: TokenHolders;
+  /** The address that clients should transfer blobs to; by default the one that they connected to. */
+  readonly advertise?: SocketEndpoint | undefined;
+  readonly recommendedConcurrency: number;
+}
 
-export function casService(deps: Deps): ServiceImpl<typeof ContentAddressableStorage> {
+export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddressableStorage> {
   return {
     /** One answer for each question, in order, also when nothing is missing: clients cannot tell silence from a slow server. */
     async *negotiateBlobs(requests, { signal }) {

@@ -8,12 +8,12 @@ import { limits } from '../../../base/limits.js';
 import { type ByteRange, resolveRange } from '../../../base/range.js';
 import type { BlobRange } from '../../../gen/zako/v1/range/range_pb.js';
 import type { DownloadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import { blobBlocks } from './blob-blocks.js';
+import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 
 export async function* download(
-  deps: Pick<RpcDeps, 'store' | 'budget' | 'clock'>,
+  deps: Pick<BlobDeps, 'store' | 'budget' | 'clock'>,
   request: DownloadRequest,
   { signal }: Pick<HandlerContext, 'signal'>,
 ): AsyncGenerator<{ data: Uint8Array }, void, undefined> {

@@ -7,10 +7,10 @@ import { limits } from '../../../base/limits.js';
 import type { ReadSliceRequest } from '../../../gen/cairn/v1/blob_service_pb.js';
 import type { ReadAheadDeps } from '../../flow/read-ahead.js';
 import { SlicePieces } from '../../flow/slice-pieces.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import { untilCanceled } from './blob-blocks.js';
+import type { BlobDeps } from './blob-deps.js';
 
-type Deps = Pick<RpcDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'recycles'>;
+type Deps = Pick<BlobDeps, 'store' | 'outboards' | 'budget' | 'clock'> & Pick<ReadAheadDeps, 'recycles'>;
 
 export async function* readSlice(
   deps: Deps,

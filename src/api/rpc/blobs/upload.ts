@@ -7,11 +7,11 @@ import { type Digest, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadRequest } from '../../../gen/zako/v1/transport/transport_pb.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import { untilAborted } from '../call/until-aborted.js';
+import type { BlobDeps } from './blob-deps.js';
 import { fromDigestMessage } from './digest-message.js';
 
-export type UploadDeps = Pick<RpcDeps, 'store' | 'keptUntil'>;
+export type UploadDeps = Pick<BlobDeps, 'store' | 'keptUntil'>;
 
 interface Uploaded {
   readonly committedSize: bigint;

@@ -1,7 +1,8 @@
 // Reports a finished call to the log and the metrics, with the same record whether the general handler or the lane served it.
 
+import type { CallRecord } from '../../common/call-log.js';
 import type { CallState } from './call-state.js';
-import type { CallRecord, RpcDeps } from './rpc-deps.js';
+import type { RpcDeps } from './rpc-deps.js';
 
 /** Call it when the answer is closed; `answered` tells whether it had been given in full. */
 export type RecordCall = (answered: boolean, bytesIn: number, bytesOut: number) => void;

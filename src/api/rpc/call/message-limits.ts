@@ -8,16 +8,11 @@ import type { DescMessage, DescMethod } from '@bufbuild/protobuf';
 import { Code, ConnectError } from '@connectrpc/connect';
 import { concatBytes } from '../../../base/bytes.js';
 import { limits } from '../../../base/limits.js';
-import {
-  ActionCache,
-  ContentAddressableStorage as RemoteStorage,
-} from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import { AgentService } from '../../../gen/cairn/v1/agent_service_pb.js';
 import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
 import { RetentionService } from '../../../gen/cairn/v1/retention_service_pb.js';
 import { StreamService } from '../../../gen/cairn/v1/stream_service_pb.js';
-import { ByteStream } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { StorageService } from '../../../gen/hugo/v1/storage/storage_pb.js';
 import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
@@ -33,32 +28,36 @@ export interface MessageLimits {
   readonly code?: Code;
 }
 
+/** By `package.Service/Method`. */
+export type MessageLimitTable = ReadonlyMap<string, MessageLimits>;
+
 const lists = limits.listMessage;
-const data = { bytesMax: limits.requestMessageBytesMax, fieldsCountMax: limits.requestMessageFieldsCountMax };
-/** Clients of the Remote Execution API retry after `resource_exhausted`, which means a full disk there. */
-const final = (given: MessageLimits) => ({ ...given, code: Code.InvalidArgument });
+/** For methods whose messages carry blob data. */
+export const dataMessage = {
+  bytesMax: limits.requestMessageBytesMax,
+  fieldsCountMax: limits.requestMessageFieldsCountMax,
+};
+const [blobs, agent] = [BlobService.method, AgentService.method];
 
-const [blobs, agent, remote] = [BlobService.method, AgentService.method, RemoteStorage.method];
-
-const ofMethods: ReadonlyMap<string, MessageLimits> = new Map([
-  ...each(lists, ContentAddressableStorage.method.negotiateBlobs, RetentionService.method.extendLease),
-  ...each(lists, blobs.findMissing, blobs.batchRead, blobs.stat, blobs.delete, blobs.checkDelete),
-  ...each(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
-  ...each(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
-  ...each(final(lists), remote.findMissingBlobs, remote.batchReadBlobs, remote.spliceBlob),
-  ...each(data, Transport.method.upload, blobs.batchWrite, agent.mergeNotes, RetentionService.method.writeNotes),
-  ...each(data, StorageService.method.write, StorageService.method.streamWrite),
-  ...each(data, StreamService.method.publish, StreamService.method.appendRecords),
-  ...each(final(data), ByteStream.method.write, remote.batchUpdateBlobs, ActionCache.method.updateActionResult),
+const ofMethods: MessageLimitTable = new Map([
+  ...limitEntries(lists, ContentAddressableStorage.method.negotiateBlobs, RetentionService.method.extendLease),
+  ...limitEntries(lists, blobs.findMissing, blobs.batchRead, blobs.stat, blobs.delete, blobs.checkDelete),
+  ...limitEntries(lists, agent.verify, agent.awaitWrites, agent.condemnParts, agent.findHeldParts, agent.endSweep),
+  ...limitEntries(lists, agent.readNotes, agent.findReferences, MetaService.method.commitTxn),
+  ...limitEntries(dataMessage, Transport.method.upload, blobs.batchWrite),
+  ...limitEntries(dataMessage, agent.mergeNotes, RetentionService.method.writeNotes),
+  ...limitEntries(dataMessage, StorageService.method.write, StorageService.method.streamWrite),
+  ...limitEntries(dataMessage, StreamService.method.publish, StreamService.method.appendRecords),
 ]);
 
-function each(given: MessageLimits, ...methods: DescMethod[]) {
+/** Entries of a `MessageLimitTable` that give these methods the same limits. */
+export function limitEntries(given: MessageLimits, ...methods: DescMethod[]) {
   return methods.map(({ parent, name }) => [`${parent.typeName}/${name}`, given] as const);
 }
 
-/** `method` is `package.Service/Method`. */
-export function messageLimitsOf(method: string): MessageLimits {
-  return ofMethods.get(method) ?? (isPublicMethod(method) ? limits.publicMessage : limits.ordinaryMessage);
+/** `method` is `package.Service/Method`. A gateway passes its own table. */
+export function messageLimitsOf(method: string, table = ofMethods): MessageLimits {
+  return table.get(method) ?? (isPublicMethod(method) ? limits.publicMessage : limits.ordinaryMessage);
 }
 
 /** The error for a message that is too long. `bytes` is absent when the rest of the message was not read. */

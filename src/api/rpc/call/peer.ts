@@ -2,20 +2,23 @@
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext } from '@connectrpc/connect';
+import { createContextKey } from '@connectrpc/connect';
 import ipaddr from 'ipaddr.js';
 import type { SocketAddressSchema } from '../../../gen/zako/v1/net/net_pb.js';
-import { type Connection, connectionOf } from '../../auth/connection.js';
 import type { NodeRequest } from '../../common/request-listener.js';
-import { nodeRequestKey, type SocketEndpoint } from './rpc-deps.js';
+
+/** An address as people write it: an IPv4 or IPv6 literal and a port. */
+export interface SocketEndpoint {
+  readonly ip: string;
+  readonly port: number;
+}
+
+/** The Node request of a call; undefined when a call did not come over a socket. */
+export const nodeRequestKey = createContextKey<NodeRequest | undefined>(undefined, { description: 'Node request' });
 
 /** Stands for the HTTP/2 connection that a request came on. */
 export function sessionOf(request: NodeRequest | undefined): object | undefined {
   return request !== undefined && 'http2' in request ? request.socket : undefined;
-}
-
-/** The connection a request came on. */
-export function connectionOfRequest(request: NodeRequest): Connection {
-  return connectionOf(request.socket);
 }
 
 /** Whether the caller's connection comes from this machine. A proxy on this machine looks the same. */

@@ -12,8 +12,8 @@ import {
 import { parseTimeout as parseGrpcTimeout, setTrailerStatus } from '@connectrpc/connect/protocol-grpc';
 import { trailerFlag, trailerSerialize } from '@connectrpc/connect/protocol-grpc-web';
 import { envelopeOf } from '../../../base/envelope.js';
+import type { CallRecord } from '../../common/call-log.js';
 import { withPlainMessage } from './grpc-message.js';
-import type { CallRecord } from './rpc-deps.js';
 
 /** How an answer ends: with a last envelope, or with trailers of HTTP. */
 export interface AnswerEnd {

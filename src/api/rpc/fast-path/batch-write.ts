@@ -13,13 +13,13 @@ import {
   refuseLargeBatch,
   writeBatch,
 } from '../blobs/batch-write.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import { batchStepCount, type DecodedBatch, decodeBatchWrite, encodeBatchWritten } from './batch-write-wire.js';
 import type { LaneCall } from './call.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
-type Deps = Pick<RpcDeps, 'store' | 'keptUntil' | 'lookups'>;
+type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'lookups'>;
 
 const readRequest = messageReader(BatchWriteRequestSchema);
 

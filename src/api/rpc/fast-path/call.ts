@@ -13,9 +13,9 @@ import type { BatchCall } from '../blobs/batch-call.js';
 import { type CallSignal, refusalOf } from '../call/call-ending.js';
 import { callRecorder } from '../call/call-recorder.js';
 import type { CallState } from '../call/call-state.js';
-import { MessageCost, messageLimitsOf } from '../call/message-limits.js';
+import { MessageCost, type MessageLimitTable, messageLimitsOf } from '../call/message-limits.js';
 import type { AnswerEnd, LaneProtocol } from '../call/protocols.js';
-import type { FastPathDeps } from '../call/rpc-deps.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import type { LaneExchange } from './exchange.js';
 import { RequestEnvelopes } from './request-envelopes.js';
 
@@ -24,7 +24,7 @@ export class LaneCall implements CallSignal {
   /** Whether the call has to end before it is answered, and why. */
   aborted = false;
   reason: unknown;
-  readonly #deps: FastPathDeps;
+  readonly #deps: RpcDeps;
   readonly #spares: BufferPool;
   readonly #exchange: LaneExchange;
   readonly #protocol: LaneProtocol;
@@ -48,11 +48,11 @@ export class LaneCall implements CallSignal {
   #waitingAtBytes: number | undefined;
 
   constructor(
-    deps: FastPathDeps,
+    deps: RpcDeps,
     spares: BufferPool,
     exchange: LaneExchange,
     protocol: LaneProtocol,
-    method: string,
+    { name: method, messageLimits }: { readonly name: string; readonly messageLimits?: MessageLimitTable },
     closed: () => void,
   ) {
     this.#deps = deps;
@@ -61,7 +61,7 @@ export class LaneCall implements CallSignal {
     this.#protocol = protocol;
     this.#state = { id: deps.nextCallId(), method, account: '', code: undefined };
     this.held = new HeldBytes(deps.messageBudget);
-    this.messageCost = new MessageCost(messageLimitsOf(method), this.held);
+    this.messageCost = new MessageCost(messageLimitsOf(method, messageLimits), this.held);
     this.envelopes = new RequestEnvelopes(exchange, this.messageCost.limits);
     const record = callRecorder(deps, this.#state, { peer: exchange.connection.peer, protocol: protocol.name });
     const { envelopes } = this;
@@ -84,7 +84,7 @@ export class LaneCall implements CallSignal {
   }
 
   /** The budget for memory beyond what every call has from the start, and the clock. */
-  get memory(): Pick<FastPathDeps, 'budget' | 'clock'> {
+  get memory(): Pick<RpcDeps, 'budget' | 'clock'> {
     const { budget, clock } = this.#deps;
     return { budget, clock };
   }

@@ -9,10 +9,10 @@ import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
 import type { MessageCost } from '../call/message-limits.js';
 import { readInto } from '../call/read-into.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -28,7 +28,7 @@ const readRequest = messageReader(DownloadRequestSchema);
 
 /** Sends all but the last bytes of the answer, and returns those. */
 export async function laneDownload(
-  { store }: Pick<RpcDeps, 'store'>,
+  { store }: Pick<BlobDeps, 'store'>,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {

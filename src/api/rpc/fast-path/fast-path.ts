@@ -10,67 +10,22 @@ import { type Compression, compressionNegotiate } from '@connectrpc/connect/prot
 import { compressionGzip } from '@connectrpc/connect-node';
 import { BufferPool } from '../../../base/async/buffer-pool.js';
 import { limits } from '../../../base/limits.js';
-import { BlobService } from '../../../gen/cairn/v1/blob_service_pb.js';
-import { MetaService } from '../../../gen/cairn/v1/meta_service_pb.js';
-import { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
-import { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import type { ServerStream } from '../../../lib/http2/server-stream.js';
-import type { KvStore } from '../../../meta/kv.js';
 import { permissionOfMethod } from '../../auth/method-permissions.js';
 import { isHost } from '../../common/authority.js';
 import { logException } from '../../common/contain-errors.js';
 import type { NodeRequest, NodeResponse } from '../../common/request-listener.js';
-import { remoteMethods } from '../../gateway/remote-execution/fast-path-methods.js';
 import { boundedDeadline } from '../call/deadline.js';
 import { type LaneProtocol, laneProtocol } from '../call/protocols.js';
-import type { FastPathDeps } from '../call/rpc-deps.js';
-import { metaCalls } from '../services/meta-service.js';
-import { laneBatchRead } from './batch-read.js';
-import { laneBatchWrite } from './batch-write.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
 import { LaneCall } from './call.js';
-import { laneDownload, messageHeadBytesMax } from './download.js';
+import { messageHeadBytesMax } from './download.js';
 import type { LaneExchange } from './exchange.js';
 import { Http1Exchange } from './http1-exchange.js';
 import { Http2Exchange } from './http2-exchange.js';
 import { MessageMemory } from './message-memory.js';
 import type { LaneMethod } from './method.js';
-import { laneFindMissing, laneNegotiate } from './negotiate.js';
-import { laneReadSlice } from './read-slice.js';
 import { RequestMessages } from './request-messages.js';
-import { laneUnary } from './unary.js';
-import { laneUpload } from './upload.js';
-
-const blobMethods: readonly LaneMethod[] = [
-  { name: `${Transport.typeName}/Download`, serve: laneDownload, needsHttp2: false, isUnary: false },
-  {
-    name: `${ContentAddressableStorage.typeName}/NegotiateBlobs`,
-    serve: laneNegotiate,
-    needsHttp2: true,
-    isUnary: false,
-  },
-  { name: `${BlobService.typeName}/ReadSlice`, serve: laneReadSlice, needsHttp2: false, isUnary: false },
-  { name: `${BlobService.typeName}/FindMissing`, serve: laneFindMissing, needsHttp2: false, isUnary: true },
-  { name: `${BlobService.typeName}/BatchRead`, serve: laneBatchRead, needsHttp2: false, isUnary: true },
-  { name: `${Transport.typeName}/Upload`, serve: laneUpload, needsHttp2: false, isUnary: false },
-  { name: `${BlobService.typeName}/BatchWrite`, serve: laneBatchWrite, needsHttp2: false, isUnary: true },
-];
-
-function metaMethods(kv: KvStore): LaneMethod[] {
-  const calls = metaCalls(kv);
-  const { getKey, rangeKeys, commitTxn } = MetaService.method;
-  const serves = [
-    { name: getKey.name, serve: laneUnary(getKey, calls.getKey) },
-    { name: rangeKeys.name, serve: laneUnary(rangeKeys, (request) => calls.rangeKeys(request, false)) },
-    { name: commitTxn.name, serve: laneUnary(commitTxn, (request) => calls.commitTxn(request, false)) },
-  ];
-  return serves.map(({ name, serve }) => ({
-    name: `${MetaService.typeName}/${name}`,
-    serve,
-    needsHttp2: false,
-    isUnary: true,
-    isText: true,
-  }));
-}
 
 /** The protocol of a call; undefined when the lane does not serve it, or the caller would take a compressed answer of text. */
 function protocolOf({ isText, isUnary }: LaneMethod, headers: IncomingHttpHeaders): LaneProtocol | undefined {
@@ -89,7 +44,7 @@ function isPlainPost(method: string | undefined, headers: IncomingHttpHeaders, h
 const acceptedCompression: Compression[] = [compressionGzip];
 
 export class FastPath {
-  readonly #deps: FastPathDeps;
+  readonly #deps: RpcDeps;
   /** By path. */
   readonly #methods: ReadonlyMap<string, LaneMethod>;
   readonly #calls = new Map<LaneCall, LaneMethod>();
@@ -99,14 +54,8 @@ export class FastPath {
     (messageHeadBytesMax + limits.fastPathCopiedBytesMax) * limits.fastPathPoolCountMax,
   );
 
-  constructor(deps: FastPathDeps) {
+  constructor(deps: RpcDeps, methods: readonly LaneMethod[]) {
     this.#deps = deps;
-    // Only the owner's thread has the metadata.
-    const methods = [
-      ...blobMethods,
-      ...(deps.kv === undefined ? [] : metaMethods(deps.kv)),
-      ...(deps.remoteExecution === undefined ? [] : remoteMethods(deps.remoteExecution, deps)),
-    ];
     this.#methods = new Map(methods.map((method) => [`/${method.name}`, method]));
     // One listener for all calls: a signal with thousands of listeners is slow.
     deps.shutdown.addEventListener('abort', () => {
@@ -135,7 +84,7 @@ export class FastPath {
 
   #answer(method: LaneMethod, protocol: LaneProtocol, exchange: LaneExchange): void {
     let cancelDeadline: (() => void) | undefined;
-    const call: LaneCall = new LaneCall(this.#deps, this.#spares, exchange, protocol, method.name, () => {
+    const call: LaneCall = new LaneCall(this.#deps, this.#spares, exchange, protocol, method, () => {
       this.#calls.delete(call);
       cancelDeadline?.();
     });
@@ -191,7 +140,6 @@ export class FastPath {
       if (timeoutError !== undefined) throw timeoutError;
       call.succeed(
         await serve(
-          this.#deps,
           call,
           new RequestMessages(call.envelopes, protocol, isGzip, { memory: this.#memory, cost: call.messageCost }),
         ),

@@ -1,11 +1,12 @@
 // A call that the lane serves.
 
-import type { FastPathDeps } from '../call/rpc-deps.js';
+import type { DescMethod } from '@bufbuild/protobuf';
+import type { MessageLimitTable } from '../call/message-limits.js';
 import type { LaneCall } from './call.js';
 import type { RequestMessages } from './request-messages.js';
 
 /** Sends the answer but for its last bytes, and returns those. */
-export type Serve = (deps: FastPathDeps, call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
+export type Serve = (call: LaneCall, messages: RequestMessages) => Promise<readonly Uint8Array[]>;
 
 export interface LaneMethod {
   /** `package.Service/Method`. */
@@ -17,4 +18,11 @@ export interface LaneMethod {
   readonly isUnary: boolean;
   /** Its answers shrink when they are compressed. */
   readonly isText?: boolean;
+  /** As in `RpcService`. */
+  readonly messageLimits?: MessageLimitTable;
+}
+
+export function laneMethod({ parent, name, methodKind }: DescMethod, serve: Serve): LaneMethod {
+  const needsHttp2 = methodKind === 'bidi_streaming';
+  return { name: `${parent.typeName}/${name}`, serve, needsHttp2, isUnary: methodKind === 'unary' };
 }

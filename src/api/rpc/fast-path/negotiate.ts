@@ -8,15 +8,15 @@ import { envelopeOf } from '../../../base/envelope.js';
 import { FindMissingRequestSchema, FindMissingResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { NegotiateBlobsRequestSchema, NegotiateBlobsResponseSchema } from '../../../gen/zako/v1/cas/cas_pb.js';
 import type { Digest as DigestMessage } from '../../../gen/zako/v1/digest/digest_pb.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import { missingDigests, missingIndexes } from '../blobs/missing-digests.js';
 import type { MessageCost } from '../call/message-limits.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { lookupsPerStep } from './field-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
 
-type Deps = Pick<RpcDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
+type Deps = Pick<BlobDeps, 'store' | 'keptUntil' | 'negotiateConcurrency' | 'lookups'>;
 
 /** A question, and how its answer is written. */
 interface Question {

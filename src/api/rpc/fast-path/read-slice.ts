@@ -1,8 +1,8 @@
 // BlobService.ReadSlice on the lane: the next piece of the slice is read and made while the one before it is on its way.
 
 import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
+import type { BlobDeps } from '../blobs/blob-deps.js';
 import { openSlice } from '../blobs/read-slice.js';
-import type { FastPathDeps } from '../call/rpc-deps.js';
 import type { LaneCall } from './call.js';
 import { messagesOf } from './download.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -11,7 +11,7 @@ const readRequest = messageReader(ReadSliceRequestSchema);
 
 /** Sends the whole answer but its end. */
 export async function laneReadSlice(
-  deps: FastPathDeps,
+  deps: BlobDeps,
   call: LaneCall,
   messages: RequestMessages,
 ): Promise<readonly Uint8Array[]> {

@@ -14,13 +14,15 @@ import type {
 } from '../../../gen/cairn/v1/tree_service_pb.js';
 import type { NamedTree } from '../../../names/tree/tree-name-rows.js';
 import type { TreeNames } from '../../../names/tree/tree-names.js';
-import { refuseIncomplete } from '../../trees/refuse-incomplete.js';
+import { refuseIncomplete, type TreeCheckDeps } from '../../trees/refuse-incomplete.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
 
-type Deps = Pick<RpcDeps, 'store' | 'completeTrees' | 'treeNames'>;
+export interface TreeServiceDeps extends TreeCheckDeps {
+  /** Undefined on a server without metadata. */
+  readonly treeNames?: TreeNames | undefined;
+}
 
 type NamedTreeMethod =
   | 'setNamedTree'
@@ -30,7 +32,7 @@ type NamedTreeMethod =
   | 'deleteNamedTree'
   | 'pruneNamedTree';
 
-export function namedTreeCalls(deps: Deps): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
+export function namedTreeCalls(deps: TreeServiceDeps): Pick<ServiceImpl<typeof TreeService>, NamedTreeMethod> {
   const names = (): TreeNames => {
     if (deps.treeNames === undefined) throw new CairnError('unimplemented', 'this server keeps no names of trees');
     return deps.treeNames;
@@ -48,7 +50,12 @@ export function namedTreeCalls(deps: Deps): Pick<ServiceImpl<typeof TreeService>
   };
 }
 
-async function setNamedTree(deps: Deps, names: TreeNames, request: SetNamedTreeRequest, { signal }: HandlerContext) {
+async function setNamedTree(
+  deps: TreeServiceDeps,
+  names: TreeNames,
+  request: SetNamedTreeRequest,
+  { signal }: HandlerContext,
+) {
   const { name, host, expectedVersion } = request;
   const tree = toHash(request.tree);
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(deps.store, signal), tree);

@@ -20,13 +20,10 @@ import { answersInJson } from '../blobs/batch-call.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
-import type { RpcDeps } from '../call/rpc-deps.js';
-import { namedTreeCalls } from './named-tree-calls.js';
+import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
 import { itemMessageBytes, toItemMessage } from './tree-item-message.js';
 
-type Deps = Pick<RpcDeps, 'store' | 'completeTrees' | 'treeNames'>;
-
-export function treeService(deps: Deps): ServiceImpl<typeof TreeService> {
+export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
   return {
     statTree: (request, { signal }) => statTree(deps, request, signal),
     listTree: (request, context) => listTree(deps, request, context),
@@ -36,12 +33,12 @@ export function treeService(deps: Deps): ServiceImpl<typeof TreeService> {
   };
 }
 
-async function statTree({ store }: Deps, { tree }: StatTreeRequest, signal: AbortSignal) {
+async function statTree({ store }: TreeServiceDeps, { tree }: StatTreeRequest, signal: AbortSignal) {
   const { itemCount, fileBytes } = await TreeReader.open(callNodes(store, signal), toHash(tree));
   return { itemCount: BigInt(itemCount), fileBytes: BigInt(fileBytes) };
 }
 
-async function listTree({ store }: Deps, request: ListTreeRequest, context: HandlerContext) {
+async function listTree({ store }: TreeServiceDeps, request: ListTreeRequest, context: HandlerContext) {
   const { path } = request;
   const root = toHash(request.tree);
   if (path !== '') checkPath(path);
@@ -58,7 +55,7 @@ async function listTree({ store }: Deps, request: ListTreeRequest, context: Hand
   };
 }
 
-async function listChanges({ store }: Deps, request: DiffTreesRequest, context: HandlerContext) {
+async function listChanges({ store }: TreeServiceDeps, request: DiffTreesRequest, context: HandlerContext) {
   const [before, after] = [toHash(request.oldTree), toHash(request.newTree)];
   const list = listName('DiffTrees', hashHex(before), hashHex(after));
   const count = pageCount(request.pageSize);
@@ -79,7 +76,11 @@ async function listChanges({ store }: Deps, request: DiffTreesRequest, context: 
   };
 }
 
-async function checkTree({ store, completeTrees }: Deps, { tree, asParts }: CheckTreeRequest, signal: AbortSignal) {
+async function checkTree(
+  { store, completeTrees }: TreeServiceDeps,
+  { tree, asParts }: CheckTreeRequest,
+  signal: AbortSignal,
+) {
   const root = toHash(tree);
   const intent = asParts ? undefined : 'keep';
   const missing = new Map<string, Digest>();

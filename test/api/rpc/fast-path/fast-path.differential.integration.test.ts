@@ -4,7 +4,7 @@
 
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { afterAll, beforeAll, expect } from 'vitest';
-import type { CallRecord } from '../../../../src/api/rpc/call/rpc-deps.js';
+import type { CallRecord } from '../../../../src/api/common/call-log.js';
 import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/blob-store.js';
 import { type BlobHash, hashesEqual } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';

@@ -2,7 +2,8 @@ import { fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { Code, createClient, createRouterTransport } from '@connectrpc/connect';
 import { describe, expect, it } from 'vitest';
-import { rpcRoutes } from '../../../../src/api/rpc/rpc-services.js';
+import { rpcRoutes } from '../../../../src/api/rpc/call/rpc-service.js';
+import { rpcServices } from '../../../../src/api/rpc/rpc-services.js';
 import {
   ServerReflection,
   type ServerReflectionRequest,
@@ -11,7 +12,7 @@ import { ServerReflection as ServerReflectionAlpha } from '../../../../src/gen/g
 import { collect, sequence } from '../../../conformance/wire-blobs.js';
 import { testParts } from '../rpc-server.js';
 
-const transport = createRouterTransport(rpcRoutes(testParts().deps));
+const transport = createRouterTransport(rpcRoutes(rpcServices(testParts().deps)));
 type Question = ServerReflectionRequest['messageRequest'];
 
 describe.each([

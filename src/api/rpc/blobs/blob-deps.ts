@@ -1,0 +1,18 @@
+// What the methods that look up, read and write blobs depend on, in the general handler and on the fast path.
+
+import type { BlobStore } from '../../../base/blob-store.js';
+import type { TurnBudget } from '../../../base/node/turn-budget.js';
+import type { Outboards } from '../../../store/cas/outboards/outboards.js';
+import type { RpcDeps } from '../call/rpc-deps.js';
+
+export interface BlobDeps extends Pick<RpcDeps, 'logger' | 'clock' | 'budget'> {
+  readonly store: BlobStore;
+  /** The hash trees from which slices are proved. */
+  readonly outboards: Pick<Outboards, 'open'>;
+  /** When a lease that begins now ends, in Unix milliseconds. Undefined if blobs stay until they are deleted. */
+  readonly keptUntil?: (() => number) | undefined;
+  /** How many slices of one list of digests are looked up concurrently. */
+  readonly negotiateConcurrency: number;
+  /** Limits the lookups of all calls in one iteration of the event loop. */
+  readonly lookups: TurnBudget;
+}
