@@ -5,7 +5,7 @@
 //   anything else                                      → HTTP/1.1
 // This file owns a socket until it hands it over, and keeps track of all sockets until they close.
 
-import { createServer as createHttp1Server, type Server as Http1Server } from 'node:http';
+import { createServer as createHttp1Server, type Server as Http1Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { deferred } from '../../base/async/deferred.js';
@@ -20,7 +20,6 @@ import type { RequestListener, RequestListeners } from '../common/request-listen
 import { lmofMagic } from '../lmof/header.js';
 import { createListener, type Listener } from './acceptor.js';
 import { ownHttp2 } from './http2-server.js';
-import { PatientResponse } from './lingering-response.js';
 import { nodeHttp2 } from './node-http2.js';
 import type { TlsEnd } from './tls-server.js';
 
@@ -117,10 +116,36 @@ function recognize(socket: Socket, clock: Clock, milliseconds: number, found: (p
   socket.on('readable', onReadable).on('end', onEnd).on('error', onError).on('close', release);
 }
 
+/**
+ * An HTTP/1.1 response with a lingering close. After the last response of a connection Node closes both directions, and
+ * request bytes that still arrive make the kernel discard the response. This class closes only the sending direction, and
+ * the other one when the request has ended or timed out. `linger` may close it earlier.
+ */
+class LingeringResponse extends ServerResponse {
+  /** Node calls this when the answer is sent, and `destroySoon` right after it if the connection ends. */
+  override detachSocket(socket: Socket): void {
+    super.detachSocket(socket);
+    const request = this.req;
+    if (request.complete) return;
+    socket.destroySoon = () => {
+      // Back to the method of its class.
+      delete (socket as Partial<Socket>).destroySoon;
+      if (request.complete) {
+        socket.destroySoon();
+        return;
+      }
+      socket.end();
+      // Node destroys a socket whose time is over.
+      socket.setTimeout(limits.stalledBodyMillisecondsMax);
+      request.once('close', () => socket.destroySoon());
+    };
+  }
+}
+
 function createInnerHttp1(deps: ProtocolListenerDeps, handler: RequestListener): Http1Server {
   const server = createHttp1Server(
     {
-      ServerResponse: PatientResponse,
+      ServerResponse: LingeringResponse,
       // An upload takes as long as it takes; a stalled one is ended where its body is read.
       requestTimeout: 0,
       headersTimeout: deps.headersMilliseconds ?? limits.headersMillisecondsMax,

@@ -2,6 +2,7 @@
 // header end the process, destroys requests that are answered early, and writes to the console.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Interceptor } from '@connectrpc/connect';
 import { Code, ConnectError, createConnectRouter, createContextValues } from '@connectrpc/connect';
 import type { UniversalHandler, UniversalServerRequest } from '@connectrpc/connect/protocol';
 import {
@@ -21,7 +22,6 @@ import { failResponse } from '../common/contain-errors.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import { refusalOf } from './call/call-ending.js';
-import { callInterceptor } from './call/call-interceptor.js';
 import { callRecorder } from './call/call-recorder.js';
 import { callRefusal } from './call/call-refusal.js';
 import { type CallState, callerKey, callStateKey, codeName, principalKey } from './call/call-state.js';
@@ -188,6 +188,32 @@ async function answer(
     response.writeHead(500);
     response.end();
   }
+}
+
+/** Fails calls that were not admitted, translates errors for the wire, and records the outcome in the call's state. */
+function callInterceptor(deps: RpcDeps): Interceptor {
+  return (next) => async (request) => {
+    const method = `${request.service.typeName}/${request.method.name}`;
+    const call: CallState = request.contextValues.get(callStateKey) ?? { id: '', method, account: '', code: undefined };
+    const refuse = (error: unknown): ConnectError => refusalOf(deps, call, error, request.signal);
+    async function* translating<T>(messages: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+      try {
+        yield* messages;
+        call.code = 'ok';
+      } catch (error) {
+        throw refuse(error);
+      }
+    }
+    if (call.refusal !== undefined) throw call.refusal;
+    try {
+      const response = await next(request);
+      if (response.stream) return { ...response, message: translating(response.message) };
+      call.code = 'ok';
+      return response;
+    } catch (error) {
+      throw refuse(error);
+    }
+  };
 }
 
 /** Breaks a streaming call off when its caller loses the right to it. */

@@ -4,9 +4,11 @@
 import type { ServiceImpl } from '@connectrpc/connect';
 import type { BlobHandle, BlobSource } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
+import { parseHash, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
+import { DigestFunction_Value } from '../../../gen/build/bazel/remote/execution/v2/remote_execution_pb.js';
 import type { ByteStream, ReadRequest, WriteRequest } from '../../../gen/google/bytestream/bytestream_pb.js';
 import { blobBlocks } from '../../rpc/blobs/blob-blocks.js';
 import type { BlobDeps } from '../../rpc/blobs/blob-deps.js';
@@ -16,7 +18,6 @@ import { untilAborted } from '../../rpc/call/until-aborted.js';
 import type { GatewayReading } from '../gateway-deps.js';
 import { orFinalRefusal } from './final-refusal.js';
 import { storeFor } from './remote-digest.js';
-import { type BlobResource, parseResourceName } from './resource-name.js';
 import { compressed, compressedBound, decompressed, refuseWithoutZstd } from './zstd.js';
 
 export function byteStreamService(
@@ -46,6 +47,37 @@ export function byteStreamService(
       parseResourceName(resourceName, 'write');
       return { committedSize: 0n, complete: false };
     },
+  };
+}
+
+export interface BlobResource {
+  readonly digestFunction: DigestFunction_Value;
+  /** Of the blob as it is stored. */
+  readonly digest: Digest;
+  /** Its bytes are moved compressed by Zstandard. */
+  readonly isCompressed: boolean;
+}
+
+const blob = String.raw`(?<form>blobs|compressed-blobs/zstd)/(?<blake3>blake3/)?(?<hash>[0-9a-f]{64})/(?<size>\d{1,15})`;
+const patterns = {
+  read: new RegExp(`^(?:.*/)?${blob}$`),
+  write: new RegExp(`^(?:.*/)?uploads/[^/]+/${blob}(?:/.*)?$`),
+};
+
+/** `invalid_argument` for anything else than the name of a blob, or of its upload. */
+function parseResourceName(name: string, use: keyof typeof patterns): BlobResource {
+  const found = name.length <= limits.resourceNameCharactersMax ? patterns[use].exec(name)?.groups : undefined;
+  if (found === undefined) {
+    throw new CairnError('invalid_argument', `${JSON.stringify(name.slice(0, 200))} is no name of a blob to ${use}`);
+  }
+  const size = Number(found.size);
+  if (size > limits.blobBytesMax) {
+    throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+  }
+  return {
+    digestFunction: found.blake3 === undefined ? DigestFunction_Value.SHA256 : DigestFunction_Value.BLAKE3,
+    digest: toDigest(parseHash(found.hash!), size),
+    isCompressed: found.form !== 'blobs',
   };
 }
 

@@ -4,13 +4,16 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { CairnError } from '../../../base/errors.js';
 import type { ContentAddressableStorage } from '../../../gen/zako/v1/cas/cas_pb.js';
 import { Protocol } from '../../../gen/zako/v1/net/net_pb.js';
+import type { Transport } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { callerKey } from '../call/call-state.js';
 import { localEndpoint, type SocketEndpoint, toSocketAddress } from '../call/peer.js';
 import type { TokenHolders } from '../call/token-holders.js';
 import type { TransportTokens } from '../call/transport-tokens.js';
 import { untilAborted } from '../call/until-aborted.js';
 import type { BlobDeps } from './blob-deps.js';
+import { download } from './download.js';
 import { missingDigests } from './missing-digests.js';
+import { upload } from './upload.js';
 
 export interface CasServiceDeps extends BlobDeps {
   readonly tokens: TransportTokens;
@@ -43,5 +46,12 @@ export function casService(deps: CasServiceDeps): ServiceImpl<typeof ContentAddr
         recommendedConcurrency: deps.recommendedConcurrency,
       };
     },
+  };
+}
+
+export function transportService(deps: BlobDeps): ServiceImpl<typeof Transport> {
+  return {
+    download: (request, context) => download(deps, request, context),
+    upload: (requests, context) => upload(deps, requests, context),
   };
 }

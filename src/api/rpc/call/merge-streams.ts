@@ -1,16 +1,18 @@
 // Two streams as one.
 
+import { type Deferred, deferred } from '../../../base/async/deferred.js';
+
 /** The items of both, as they come, until `main` ends or one of the two fails. Neither is asked for more than is taken. */
 export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterator<U>): AsyncGenerator<T | U> {
   type Source = AsyncIterator<T | U>;
   /** At most one of each. */
   const ready: { readonly from: Source; readonly step: Promise<IteratorResult<T | U>> }[] = [];
-  let wake = () => {};
+  let wake: Deferred<void> | undefined;
   const ask = (from: Source) => {
     const step = from.next();
     const isReady = () => {
       ready.push({ from, step });
-      wake();
+      wake?.resolve();
     };
     step.then(isReady, isReady);
   };
@@ -19,9 +21,8 @@ export async function* besides<T, U>(main: AsyncIterator<T>, other: AsyncIterato
   for (;;) {
     const first = ready.shift();
     if (first === undefined) {
-      await new Promise<void>((resolve) => {
-        wake = resolve;
-      });
+      wake = deferred();
+      await wake.promise;
       continue;
     }
     const { done, value } = await first.step;

@@ -4,20 +4,20 @@ import type { ServiceImpl } from '@connectrpc/connect';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
+import { uniqueName } from '../../../base/random.js';
 import type { ClusterMember } from '../../../cluster/cluster-member.js';
 import type { Tasks } from '../../../cluster/tasks.js';
-import type { EventService } from '../../../gen/cairn/v1/event_service_pb.js';
+import type { Event, EventService, SyncEventsRequest } from '../../../gen/cairn/v1/event_service_pb.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import type { ServingState } from '../../common/serving-state.js';
 import { concurrently } from '../call/concurrently.js';
 import { toStatusMessage } from '../call/node-messages.js';
-import { firstAborted } from '../call/until-aborted.js';
+import { firstAborted, untilAborted } from '../call/until-aborted.js';
 import { untilDraining } from '../call/until-draining.js';
 import { isOfKind, kindsIn, toFileMessage, toTaskMessage } from './event-messages.js';
-import { placeBehind } from './event-source.js';
+import { placeBehind, sendEvent, sendMark } from './event-source.js';
 import { messageStream } from './message-stream.js';
 import { type PlacedEventsDeps, placedEvents } from './placed-events.js';
-import { syncEvents } from './sync-events.js';
 
 export interface EventDeps extends PlacedEventsDeps {
   readonly member: Pick<ClusterMember, 'known'>;
@@ -70,6 +70,35 @@ export function eventService(deps: EventServiceDeps): ServiceImpl<typeof EventSe
       return { files: Object.fromEntries(found.flat()) };
     },
   };
+}
+
+/** Broadcasts the events that the caller sends, and streams all other events to the caller. */
+async function* syncEvents(deps: PlacedEventsDeps, requests: AsyncIterable<SyncEventsRequest>, signal: AbortSignal) {
+  const incoming = untilAborted(requests, signal);
+  const first = await incoming.next();
+  if (first.done) return;
+  const { nodeId, afterEventId, event: firstEvent } = first.value;
+  if (nodeId === '') throw new CairnError('invalid_argument', 'the first message says who calls, in node_id');
+  const place = await placeBehind(deps, afterEventId);
+  const mark = uniqueName(deps.random);
+
+  const failed = new AbortController();
+  const send = async (event: Event | undefined) => event && (await sendEvent(deps, { ...event, nodeId }));
+  const sending = (async () => {
+    await send(firstEvent);
+    for await (const { event } of incoming) await send(event);
+    await sendMark(deps, mark);
+  })().catch((error: unknown) => failed.abort(error));
+  try {
+    for await (const told of placedEvents(deps, place, AbortSignal.any([signal, failed.signal]), mark)) {
+      if (!('event' in told) || told.event.nodeId !== nodeId) yield told;
+    }
+  } catch (error) {
+    throw failed.signal.aborted ? failed.signal.reason : error;
+  } finally {
+    await incoming.return?.();
+    await sending;
+  }
 }
 
 function checkCount(ids: readonly string[]): void {

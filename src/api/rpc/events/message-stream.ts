@@ -1,6 +1,7 @@
 // MessageStream: answers each message, and sends the events that the caller has subscribed to in between.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
+import { deferred } from '../../../base/async/deferred.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import type {
   EventKind,
@@ -47,8 +48,7 @@ class Subscription {
   readonly #signal: AbortSignal;
   #kinds: ReadonlySet<EventKind> = new Set();
   #events: ReturnType<typeof placedEvents> | undefined;
-  #begin = (_place: EventPlace) => {};
-  #begun = this.#waitForPlace();
+  #start = deferred<EventPlace>();
 
   constructor(deps: PlacedEventsDeps, signal: AbortSignal) {
     this.#deps = deps;
@@ -71,7 +71,7 @@ class Subscription {
       }
       const place = isFirst ? await placeBehind(this.#deps, value.afterEventId) : undefined;
       this.#kinds = new Set([...this.#kinds, ...kinds]);
-      if (place !== undefined) this.#begin(place);
+      if (place !== undefined) this.#start.resolve(place);
     }
     return this.#state();
   }
@@ -82,7 +82,7 @@ class Subscription {
    */
   async next(): Promise<Payload> {
     for (;;) {
-      this.#events ??= placedEvents(this.#deps, await this.#begun, this.#signal);
+      this.#events ??= placedEvents(this.#deps, await this.#start.promise, this.#signal);
       try {
         const { value: told } = await this.#events.next();
         if (told === undefined) continue;
@@ -91,7 +91,7 @@ class Subscription {
       } catch (error) {
         this.#events = undefined;
         this.#kinds = new Set();
-        this.#begun = this.#waitForPlace();
+        this.#start = deferred();
         throw error;
       }
     }
@@ -99,12 +99,6 @@ class Subscription {
 
   #state(afterEventId = ''): Payload {
     return { case: 'subscription', value: { kinds: [...this.#kinds].sort(), afterEventId } };
-  }
-
-  #waitForPlace(): Promise<EventPlace> {
-    return new Promise((resolve) => {
-      this.#begin = resolve;
-    });
   }
 }
 

@@ -2,7 +2,8 @@
 // answer. Requests in an unusual encoding, and answers in which an item has failed, go through the generated code.
 
 import { create, toBinary } from '@bufbuild/protobuf';
-import { envelopeOf } from '../../../base/envelope.js';
+import type { Digest } from '../../../base/digest.js';
+import { digestLength, EnvelopeWriter, envelopeOf, fieldLength, tags } from '../../../base/envelope.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { BatchReadRequestSchema, BatchReadResponseSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
@@ -17,7 +18,6 @@ import {
 } from '../blobs/batch-read.js';
 import { toDigestMessage } from '../blobs/digest-message.js';
 import { refuseTooMany } from '../blobs/missing-digests.js';
-import { layOutBatchRead } from './batch-read-wire.js';
 import type { LaneCall } from './call.js';
 import { DigestList } from './digest-list.js';
 import { messageReader, type RequestMessages } from './request-messages.js';
@@ -53,4 +53,33 @@ async function readBlobs(deps: BatchReadDeps, list: DigestList, call: LaneCall):
 
 function encodeAnswer(answer: { readonly items: ReadItem[] }): Uint8Array {
   return envelopeOf(toBinary(BatchReadResponseSchema, create(BatchReadResponseSchema, answer)));
+}
+
+interface BatchReadEnvelope {
+  /** The answer in its envelope. It is complete once every room holds the bytes of its blob. */
+  readonly envelope: Uint8Array;
+  /** The place for the bytes of each blob within the envelope. */
+  readonly rooms: readonly Uint8Array[];
+}
+
+function layOutBatchRead(digests: readonly Digest[]): BatchReadEnvelope {
+  let bytes = 0;
+  for (const digest of digests) bytes += fieldLength(itemLength(digest));
+  const writer = new EnvelopeWriter(bytes);
+  const rooms = digests.map((digest) => {
+    writer.tag(tags.bytes1, itemLength(digest));
+    writer.digest(digest);
+    // The field of an empty blob is left out.
+    if (digest.size > 0) writer.tag(tags.bytes2, digest.size);
+    const room = writer.envelope.subarray(writer.at, writer.at + digest.size);
+    writer.at += digest.size;
+    // The status: an empty message, which means success.
+    writer.tag(tags.bytes3, 0);
+    return room;
+  });
+  return { envelope: writer.finish(), rooms };
+}
+
+function itemLength(digest: Digest): number {
+  return fieldLength(digestLength(digest)) + (digest.size > 0 ? fieldLength(digest.size) : 0) + fieldLength(0);
 }

@@ -7,10 +7,12 @@ import type { Digest } from '../../../base/digest.js';
 import { envelopeHeadBytes, writeEnvelopeHead } from '../../../base/envelope.js';
 import { limits } from '../../../base/limits.js';
 import type { ByteRange } from '../../../base/range.js';
+import { ReadSliceRequestSchema } from '../../../gen/cairn/v1/blob_service_pb.js';
 import { type DownloadRequest, DownloadRequestSchema } from '../../../gen/zako/v1/transport/transport_pb.js';
 import { ReadAhead } from '../../flow/read-ahead.js';
 import type { BlobDeps } from '../blobs/blob-deps.js';
 import { type OpenedPart, openPart, partOf } from '../blobs/download.js';
+import { openSlice } from '../blobs/read-slice.js';
 import type { MessageCost } from '../call/message-limits.js';
 import { readInto } from '../call/read-into.js';
 import type { LaneCall } from './call.js';
@@ -148,4 +150,26 @@ function writeHead(target: Uint8Array, dataBytes: number, tag: number): number {
   }
   writeEnvelopeHead(target, at - envelopeHeadBytes + dataBytes);
   return at;
+}
+
+const readSliceRequest = messageReader(ReadSliceRequestSchema);
+
+/** Sends the whole answer but its end. */
+export async function laneReadSlice(
+  deps: BlobDeps,
+  call: LaneCall,
+  messages: RequestMessages,
+): Promise<readonly Uint8Array[]> {
+  const request = await messages.only('server-streaming', readSliceRequest);
+  const pieces = await openSlice({ ...deps, recycles: true }, request, call.signal);
+  try {
+    for (let piece = await pieces.next(); piece !== undefined; piece = await pieces.next()) {
+      call.throwIfAborted();
+      await call.send(messagesOf(piece));
+    }
+    call.throwIfAborted();
+    return [];
+  } finally {
+    await pieces.close();
+  }
 }

@@ -9,12 +9,10 @@ import type { BlobDeps } from '../blobs/blob-deps.js';
 import { metaCalls } from '../services/meta-service.js';
 import { laneBatchRead } from './batch-read.js';
 import { laneBatchWrite } from './batch-write.js';
-import { laneDownload } from './download.js';
+import { laneDownload, laneReadSlice } from './download.js';
 import type { LaneMethod } from './method.js';
-import { laneMethod } from './method.js';
+import { laneMethod, laneUnary } from './method.js';
 import { laneFindMissing, laneNegotiate } from './negotiate.js';
-import { laneReadSlice } from './read-slice.js';
-import { laneUnary } from './unary.js';
 import { laneUpload } from './upload.js';
 
 /** Only the main thread passes `kv`. */

@@ -1,10 +1,12 @@
 // cairn.v1.ClusterService: the nodes of the cluster, and what operators order for them.
 
+import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { ServiceImpl } from '@connectrpc/connect';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
+import type { Condition, HealthReport } from '../../../base/health.js';
 import { limits } from '../../../base/limits.js';
 import {
   type Cluster,
@@ -15,6 +17,7 @@ import {
 } from '../../../cluster/cluster.js';
 import type { ClusterMember, KnownNode } from '../../../cluster/cluster-member.js';
 import { type Nodes, noNode } from '../../../cluster/nodes.js';
+import type { ConditionSchema, HealthReportSchema } from '../../../gen/cairn/v1/cluster_service_pb.js';
 import {
   type ClusterService,
   type HeartbeatRequest,
@@ -29,7 +32,6 @@ import { fromRoleMessage, fromStatsMessage, fromStatusMessage, toNodeMessage } f
 import { shortPageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { firstAborted } from '../call/until-aborted.js';
-import { toConditionMessage, toHealthMessage } from './health-messages.js';
 
 export interface ClusterDeps {
   readonly cluster: Pick<Cluster, 'info'>;
@@ -108,6 +110,15 @@ export function clusterService(deps: ClusterServiceDeps): ServiceImpl<typeof Clu
       return { nodeId, obstacles: await deps.health.stopObstacles(nodeId) };
     },
   };
+}
+
+function toConditionMessage(condition: Condition): MessageInitShape<typeof ConditionSchema> {
+  const { node = '', refusesWrites = false, ...others } = condition;
+  return { ...others, nodeId: node, refusesWrites };
+}
+
+function toHealthMessage({ state, parts, conditions }: HealthReport): MessageInitShape<typeof HealthReportSchema> {
+  return { state, parts: { ...parts }, conditions: conditions.map(toConditionMessage) };
 }
 
 function toReplicaMessage({ nodeId, role, isPresent }: LocatedReplica) {

@@ -1,6 +1,7 @@
 // cairn.v1.TreeService: what stored directory trees hold, how two of them differ, and whether one is complete. Pages go on
 // after a path, so they cost the same wherever they begin. The calls about names of trees are in named-tree-calls.ts.
 
+import type { MessageInitShape } from '@bufbuild/protobuf';
 import type { HandlerContext, ServiceImpl } from '@connectrpc/connect';
 import { type Digest, digestKey, hashesEqual, hashHex, toHash } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
@@ -14,6 +15,7 @@ import {
   type StatTreeRequest,
   TreeService,
 } from '../../../gen/cairn/v1/tree_service_pb.js';
+import type { VirtualFsItemSchema } from '../../../gen/zako/v1/fs/fs_pb.js';
 import { missingTreeBlobs } from '../../trees/missing-tree-blobs.js';
 import { callNodes } from '../../trees/tree-nodes.js';
 import { answersInJson } from '../blobs/batch-call.js';
@@ -21,7 +23,6 @@ import { toDigestMessage } from '../blobs/digest-message.js';
 import { pageCount } from '../call/page-count.js';
 import { decodePageToken, encodePageToken } from '../call/page-token.js';
 import { namedTreeCalls, type TreeServiceDeps } from './named-tree-calls.js';
-import { itemMessageBytes, toItemMessage } from './tree-item-message.js';
 
 export function treeService(deps: TreeServiceDeps): ServiceImpl<typeof TreeService> {
   return {
@@ -129,4 +130,33 @@ function positionOf(list: string, pageToken: string): string | undefined {
 function nextToken<T>(list: string, { entries, goesOn }: Page<T>, pathOf: (last: T) => string): string {
   const last = entries.at(-1);
   return goesOn && last !== undefined ? encodePageToken(list, Buffer.from(pathOf(last))) : '';
+}
+
+function toItemMessage(item: TreeItem): MessageInitShape<typeof VirtualFsItemSchema> {
+  const relativePath = item.path;
+  switch (item.kind) {
+    case 'file':
+      return {
+        relativePath,
+        item: { case: 'digest', value: toDigestMessage(item.digest) },
+        isExecutable: item.executable,
+        isReadonly: item.readonly,
+        ...(item.modifiedAt !== undefined && { modifiedAtMs: BigInt(item.modifiedAt) }),
+      };
+    case 'symlink':
+      return { relativePath, item: { case: 'symlinkTarget', value: item.target } };
+    case 'directory':
+      return { relativePath, item: { case: 'emptyDirectory', value: true } };
+  }
+}
+
+/** Most bytes of an entry in a list besides its texts: tags, lengths, names of fields, digest, flags, time. */
+const binaryItemBytes = 72;
+const jsonItemBytes = 256;
+
+/** Most bytes that the entry takes in an answer. */
+function itemMessageBytes(item: TreeItem, json: boolean): number {
+  const texts = item.kind === 'symlink' ? [item.path, item.target] : [item.path];
+  const bytes = json ? jsonItemBytes : binaryItemBytes;
+  return texts.reduce((sum, text) => sum + Buffer.byteLength(json ? JSON.stringify(text) : text), bytes);
 }
