@@ -14,7 +14,7 @@ export const scrubPartCount = 256;
 
 /** The check of a part that is not finished. */
 export interface PartUnderWay {
-  readonly collectable: number;
+  readonly part: number;
   /** When it began, in Unix time. */
   readonly began: number;
   /** The last blob that was read, if one was. */
@@ -35,8 +35,8 @@ const nothing = Array.from({ length: scrubPartCount }, () => 0);
 export const emptyScrubRecord: ScrubRecord = { lookedAt: nothing, unreadable: nothing, underWay: undefined };
 
 /** The last hash before this part; undefined for the first part. */
-export function beforePart(collectable: number): BlobHash | undefined {
-  return collectable === 0 ? undefined : parseHash((collectable - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
+export function beforePart(part: number): BlobHash | undefined {
+  return part === 0 ? undefined : parseHash((part - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
 }
 
 /** Where the record is kept. */

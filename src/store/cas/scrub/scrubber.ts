@@ -105,10 +105,9 @@ export class Scrubber {
   /** A blob of this hash that is in the store was whole at this time or later, in Unix time. Undefined if it was never checked. */
   checkedSince(hash: BlobHash): number | undefined {
     const { lookedAt, underWay } = this.#record;
-    const collectable = hash[0]!;
-    if (underWay?.collectable === collectable && underWay.after && Buffer.compare(hash, underWay.after) <= 0)
-      return underWay.began;
-    return lookedAt[collectable] || undefined;
+    const part = hash[0]!;
+    if (underWay?.part === part && underWay.after && Buffer.compare(hash, underWay.after) <= 0) return underWay.began;
+    return lookedAt[part] || undefined;
   }
 
   /** Checks every blob, as fast as possible. Throws `canceled` when the signal is raised. */
@@ -119,8 +118,8 @@ export class Scrubber {
       await this.#turns.run(async () => {
         // Blobs that were checked before the call are checked again.
         this.#change({ underWay: undefined });
-        for (const collectable of this.#byAge()) {
-          await this.#lookAt(collectable, signal, (found) => {
+        for (const part of this.#byAge()) {
+          await this.#lookAt(part, signal, (found) => {
             total = sum(total, found);
             onProgress(total);
           });
@@ -149,7 +148,7 @@ export class Scrubber {
       if (signal.aborted) return;
       pause = await this.#turns
         .run(async () => {
-          await this.#lookAt(this.#record.underWay?.collectable ?? this.#byAge()[0]!, undefined, () => {});
+          await this.#lookAt(this.#record.underWay?.part ?? this.#byAge()[0]!, undefined, () => {});
           return this.#dueIn();
         })
         .catch((err: unknown) => {
@@ -180,14 +179,10 @@ export class Scrubber {
   }
 
   /** Checks a part, or the rest of it if it is under way. */
-  async #lookAt(
-    collectable: number,
-    signal: AbortSignal | undefined,
-    onFound: (found: Scrubbed) => void,
-  ): Promise<void> {
+  async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
     const { store, clock } = this.#deps;
     let at: PartUnderWay = this.#record.underWay ?? {
-      collectable,
+      part,
       began: clock.now(),
       after: undefined,
       unreadable: 0,
@@ -195,8 +190,8 @@ export class Scrubber {
     const rest = this.#pace(signal);
     for (let isLast = false; !isLast; ) {
       this.#refuseWhenStopped(signal);
-      const listed = await store.list({ after: at.after ?? beforePart(collectable), limit: limits.scrubListCountMax });
-      const digests = listed.filter(({ hash }) => hash[0] === collectable);
+      const listed = await store.list({ after: at.after ?? beforePart(part), limit: limits.scrubListCountMax });
+      const digests = listed.filter(({ hash }) => hash[0] === part);
       isLast = digests.length < limits.scrubListCountMax;
       while (digests.length > 0) {
         this.#refuseWhenStopped(signal);
@@ -210,11 +205,11 @@ export class Scrubber {
         await this.#saveSometimes();
       }
     }
-    await this.#deps.checkKeyRecords?.(collectable);
+    await this.#deps.checkKeyRecords?.(part);
     const { lookedAt, unreadable } = this.#record;
     this.#change({
-      lookedAt: lookedAt.with(collectable, at.began),
-      unreadable: unreadable.with(collectable, at.unreadable),
+      lookedAt: lookedAt.with(part, at.began),
+      unreadable: unreadable.with(part, at.unreadable),
       underWay: undefined,
     });
     await this.#saveSometimes();

@@ -127,7 +127,7 @@ it('begins with what was not looked at for longest', async () => {
   const { clock, scrubber, place } = await open(store);
   const now = clock.now();
   // All are late, the last ones most.
-  const lookedAt = Array.from({ length: scrubPartCount }, (_, collectable) => now - 2 * roundTime - collectable);
+  const lookedAt = Array.from({ length: scrubPartCount }, (_, part) => now - 2 * roundTime - part);
   place.record = { lookedAt, unreadable: lookedAt.map(() => 0), underWay: undefined };
   const other = await Scrubber.open({
     ...{ store, clock, place },
