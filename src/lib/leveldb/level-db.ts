@@ -1,11 +1,10 @@
-// A LevelDB that loses no answered write, also after a write has failed.
-// Writes run one after the other, and are durable when answered.
+// A LevelDB that loses no acknowledged write, even after a write has failed. Writes are serialized and synced.
 //
-// After a failed write LevelDB's log may end in the middle of a record, and anything written behind that is
-// lost at the next opening; an error in LevelDB's background work lasts until then, too. So nothing more is
-// written until the database has been closed, opened again, and checked: it must hold every answered write,
-// and nothing of the failed one. This is tried at once, with every later write, and from time to time. The
-// database is closed only when the disk has room to open it again; until then reads go on.
+// After a failed write, LevelDB's write-ahead log may end mid-record, and anything appended after that is lost on the
+// next open. A background error also persists until then. So writes stop until the database has been reopened and
+// checked to hold every acknowledged write and nothing of the failed one. Recovery is attempted immediately, on every
+// later write, and periodically. The database is closed only if the disk has space to reopen it; until then reads
+// continue.
 
 import { basename } from 'node:path';
 import { Level } from 'level';
@@ -49,7 +48,7 @@ export interface LevelCursor {
 }
 
 export interface LevelReader {
-  /** One answer for each key, in order. */
+  /** One result per key, in order. */
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
   cursor(range: LevelRange): LevelCursor;
 }
@@ -197,7 +196,7 @@ export class LevelDb implements LevelReader {
     return couldNotOpen && this.#trouble ? this.#trouble.error : levelError(error, this.#name);
   }
 
-  /** Makes all changes or none. */
+  /** Applies the changes atomically. */
   write(fill: FillBatch): Promise<void> {
     return this.#inTurn(async () => {
       if (this.#trouble === undefined && (await this.#attempt(fill))) return;
@@ -266,7 +265,7 @@ export class LevelDb implements LevelReader {
     if (this.#trouble) this.#trouble.pausedUntil = this.#clock.monotonic() + limits.diskRetryMilliseconds;
   }
 
-  /** Opens the database again after a failed write. Throws that write's error, or a newer one, if this is impossible. */
+  /** Reopens the database after a failed write. If that is impossible, throws that write's error or a newer one. */
   async #mend(): Promise<void> {
     const trouble = this.#trouble;
     if (trouble === undefined) return;
@@ -285,8 +284,8 @@ export class LevelDb implements LevelReader {
   }
 
   /**
-   * Waits for open cursors and snapshots, for a limited time, since new
-   * ones keep coming. Those still open then fail with `unavailable`.
+   * Waits for open cursors and snapshots, with a timeout, since new ones keep arriving. Those still open then fail with
+   * `unavailable`.
    */
   async #quiet(): Promise<void> {
     if (this.#readers === 0) return;
@@ -316,10 +315,10 @@ export class LevelDb implements LevelReader {
   }
 }
 
-/** LevelDB itself would pass over them in silence, and so lose changes that were answered. */
+/** LevelDB would silently skip damaged log records, and so lose acknowledged writes. */
 async function refuseDamagedChanges(directory: string, name: string): Promise<void> {
   const flaw = await damagedChanges(directory).catch((error: unknown) => {
-    // There is no database yet, or opening it will say what is wrong with the disk.
+    // Either there is no database yet, or opening it will report the disk's error.
     if (systemCode(error) !== undefined) return undefined;
     throw error;
   });

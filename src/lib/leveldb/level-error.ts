@@ -1,5 +1,5 @@
-// Turns LevelDB's errors into `CairnError`s. LevelDB reports a system error as a line of text, `IO error: PATH: WORDS`, whose
-// words come from the C library and differ between systems. So the words are not read: the cause is found by looking at the disk.
+// Converts LevelDB's errors to `CairnError`s. LevelDB reports a system error as text, `IO error: PATH: WORDS`, and the
+// words vary with the C library. So instead of parsing them, this module probes the disk for the cause.
 
 import fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -14,10 +14,10 @@ const closed: ReadonlySet<unknown> = new Set([
 
 /** The last bytes of every table: kTableMagicNumber in LevelDB's table format. */
 const tableEnd = Buffer.from('57fb808b247547db', 'hex');
-/** As long as the longest file that LevelDB writes, because it removes such a file when writing it fails. */
+/** As large as the largest file that LevelDB writes, since it frees that space again when the write fails. */
 const trialBytes = 4 * 1024 * 1024;
 
-/** `what` begins the message. An error that the machine did not cause is damage: a file that is missing or wrong. */
+/** `what` starts the message. An error that is not a system error means corruption: a missing or invalid file. */
 export function levelError(error: unknown, what: string): CairnError {
   if (error instanceof CairnError) return error;
   const cause = rootCause(error);
@@ -55,8 +55,8 @@ function troubleOf({ message, system }: Cause): ErrorCode {
 }
 
 /**
- * Whether a file is missing that should be there, which is damage. LevelDB may instead have failed to create it: then the file
- * has a proper name, and CURRENT does not refer to it. Tables missing at the opening are reported as damage by LevelDB itself.
+ * Whether a required file is missing, which is corruption. A validly named file that CURRENT does not refer to is
+ * instead one that LevelDB failed to create. LevelDB itself reports tables that are missing on open.
  */
 function isMissed(path: string): boolean {
   if (fs.existsSync(path) && !path.endsWith('/')) return false;
@@ -65,7 +65,7 @@ function isMissed(path: string): boolean {
   return answerOr(false, () => fs.readFileSync(current, 'latin1') === `${basename(path)}\n`);
 }
 
-/** The system's code for why no file can be written beside LevelDB's; undefined if one can. */
+/** Tries to write a file in the directory. Returns the system's error code, or undefined on success. */
 function refusalOfWrite(directory: string): string | undefined {
   const trial = join(directory, 'TRIAL');
   try {

@@ -1,6 +1,7 @@
-// Checks the files of a closed LevelDB byte by byte, without opening it: opening changes files, passes over damaged changes in
-// silence, and ends the process over some damaged tables. The formats are those of LevelDB's own doc/table_format.md and
-// doc/log_format.md: tables are blocks, each with a CRC-32C, and a footer; logs and manifests are records, each with one, too.
+// Verifies the files of a closed LevelDB without opening it, since opening changes files, silently skips damaged log
+// records, and aborts the process on some damaged tables. The formats are in LevelDB's doc/table_format.md and
+// doc/log_format.md: a table has blocks and a footer, logs and manifests have records, and each block and record has a
+// CRC-32C.
 
 import { copyFile, readdir, readFile, rm, symlink, truncate } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -13,22 +14,19 @@ const tableMagic = 0xdb4775248b80fb57n;
 const trailerBytes = 5;
 const logBlockBytes = 32_768;
 const recordHeadBytes = 7;
-/** Kinds of records with which a change begins: whole in one record, or the first of several. */
+/** The record types that start a write batch: FULL and FIRST. */
 const beginnings = [1, 2];
 
 export interface LevelFlaw {
   readonly path: string;
   readonly what: string;
-  /** In a log of changes: where the first damaged record begins. Everything before it is whole. */
+  /** For a write-ahead log: the offset of the first damaged record. Everything before it is intact. */
   readonly at?: number | undefined;
 }
 
 type Flaw = Omit<LevelFlaw, 'path'>;
 
-/**
- * Without `wasClosed`, the process may have been killed: then the last change of a log may be torn. Files that LevelDB keeps
- * for people are not looked at.
- */
+/** Unless `wasClosed`, the last write in a log may be torn by a crash. Skips LevelDB's human-readable LOG files. */
 export async function checkLevelFiles(directory: string, wasClosed: boolean): Promise<LevelFlaw[]> {
   const flaws: LevelFlaw[] = [];
   const names = await readdir(directory);
@@ -41,8 +39,8 @@ export async function checkLevelFiles(directory: string, wasClosed: boolean): Pr
 }
 
 /**
- * The first damage in the logs of changes that are not in tables yet, also where the process was killed. LevelDB would leave out
- * the damaged changes, and some behind them, and go on with what comes later.
+ * Finds the first damage in the write-ahead logs, ignoring a torn tail. LevelDB would skip the damaged records and some
+ * after them, and then apply later ones.
  */
 export async function damagedChanges(directory: string): Promise<LevelFlaw | undefined> {
   for (const path of await changeLogs(directory)) {
@@ -57,17 +55,17 @@ export async function tablesIn(directory: string): Promise<string[]> {
   return (await readdir(directory)).filter(isTable).map((name) => join(directory, name));
 }
 
-/** Undefined if the table is whole. Throws the system's error if it is gone. */
+/** Undefined if the table is intact. Throws the system's error if the file is gone. */
 export async function damageOfTable(path: string): Promise<string | undefined> {
   return tableFlaw(await readFile(path));
 }
 
-/** Removes the first damaged change and all later ones, so that the database is as it was before. */
+/** Truncates the write-ahead logs at the first damaged record, which rolls the database back to that point. */
 export async function cutChanges(directory: string): Promise<void> {
   const damaged = await damagedChanges(directory);
   if (damaged === undefined) return;
   const logs = await changeLogs(directory);
-  // The newest first: whenever this is interrupted, the earliest changes are there.
+  // Newest first, so that an interruption leaves a prefix of the writes.
   for (const path of logs.slice(logs.indexOf(damaged.path) + 1).reverse()) await rm(path);
   await truncate(damaged.path, damaged.at);
 }
@@ -78,7 +76,7 @@ async function changeLogs(directory: string): Promise<string[]> {
   return names.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).map((name) => join(directory, name));
 }
 
-/** Fills a directory so that a closed database can be opened there, which changes nothing of the original. */
+/** Copies a closed database, so that it can be opened without changing the original. */
 export async function copyLevelFiles(from: string, to: string): Promise<void> {
   for (const name of await readdir(from)) {
     const path = join(from, name);
@@ -104,7 +102,7 @@ async function flawOf(
   if (isLog(name)) return logFlaw(await read(), wasClosed);
   if (name !== 'CURRENT') return undefined;
   const [, manifest] = /^(MANIFEST-\d+)\n$/.exec((await read()).toString('latin1')) ?? [];
-  return manifest !== undefined && names.includes(manifest) ? undefined : { what: 'it names no list of tables' };
+  return manifest !== undefined && names.includes(manifest) ? undefined : { what: 'it does not name an existing manifest' };
 }
 
 interface BlockHandle {
@@ -114,7 +112,7 @@ interface BlockHandle {
 
 function tableFlaw(bytes: Buffer): string | undefined {
   const footer = bytes.subarray(Math.max(0, bytes.length - footerBytes));
-  if (footer.length < footerBytes || footer.readBigUInt64LE(handlesBytes) !== tableMagic) return 'its end is damaged';
+  if (footer.length < footerBytes || footer.readBigUInt64LE(handlesBytes) !== tableMagic) return 'its footer is damaged';
   const handles = new Reader(footer.subarray(0, handlesBytes));
   try {
     for (const handle of [handles.handle(), handles.handle()]) {
@@ -124,7 +122,7 @@ function tableFlaw(bytes: Buffer): string | undefined {
     if (error instanceof RangeError) return error.message;
     throw error;
   }
-  return handles.rest().some((byte) => byte !== 0) ? 'its end is damaged' : undefined;
+  return handles.rest().some((byte) => byte !== 0) ? 'its footer is damaged' : undefined;
 }
 
 function checkedBlock(bytes: Buffer, { offset, size }: BlockHandle): { readonly block: Buffer; readonly kind: number } {
@@ -141,7 +139,7 @@ function blockAt(bytes: Buffer, handle: BlockHandle): Buffer {
   return kind === 0 ? block : unsnap(block);
 }
 
-/** The values of a block's entries. Keys share beginnings, but here only their lengths matter. */
+/** The values of a block's entries. Keys are prefix-compressed, but only their lengths matter here. */
 function* valuesOf(block: Buffer): Generator<Buffer> {
   const restarts = block.readUInt32LE(block.length - 4);
   const entries = new Reader(block.subarray(0, block.length - 4 - 4 * restarts));
@@ -167,8 +165,8 @@ class Reader {
     for (let factor = 1; ; factor *= 128) {
       const byte = this.bytes(1)[0]!;
       value += (byte & 127) * factor;
-      // LevelDB writes no byte more than a number needs.
-      if (byte === 0 && factor > 1) throw new RangeError('a number in it is damaged');
+      // LevelDB never writes an overlong varint.
+      if (byte === 0 && factor > 1) throw new RangeError('it has an invalid varint');
       if (byte < 128) return value;
     }
   }
@@ -195,7 +193,7 @@ function logFlaw(bytes: Buffer, wasClosed: boolean): Flaw | undefined {
     const isFiller = blockEnd - at < recordHeadBytes && blockEnd % logBlockBytes === 0;
     const end = isFiller ? blockEnd : recordEnd(bytes, at, blockEnd);
     const isWhole = isFiller ? bytes.subarray(at, end).every((byte) => byte === 0) : isWholeRecord(bytes, at, end);
-    // Each change was durable before the next began. So damage in front of a later change is no torn write.
+    // Each write was synced before the next began, so damage before a later write is not a torn tail.
     if (flawAt !== undefined && isWhole && !isFiller && beginnings.includes(bytes[at + 6]!)) break;
     if (!isWhole) flawAt ??= at;
     at = end ?? blockEnd;
@@ -222,7 +220,7 @@ const checksums = Uint32Array.from({ length: 256 }, (_, byte) => {
   return value;
 });
 
-/** CRC-32C, changed as LevelDB does, since it also takes checksums of bytes that contain checksums. */
+/** CRC-32C with LevelDB's masking, which it applies because checksummed data may contain checksums. */
 function maskedChecksum(bytes: Uint8Array): number {
   let crc = 0xffffffff;
   for (let i = 0; i < bytes.length; i++) crc = checksums[(crc ^ bytes[i]!) & 255]! ^ (crc >>> 8);

@@ -1,5 +1,5 @@
-// Checks for opening a LevelDB again after a failed write: whether the disk
-// has room for that, and whether the database then holds what it held before.
+// Checks for reopening a LevelDB after a failed write: that the disk has space for it, and that the contents are
+// unchanged afterwards.
 
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,8 +17,8 @@ export interface LevelChange {
 }
 
 /**
- * Fails with `no_space` if the disk has no room to open the database again. Opening it writes a table from
- * its logs, and a new list of its tables. Closed without that much room, the database could not even be read.
+ * Fails with `no_space` if the disk lacks the space to reopen the database, which writes a table from the logs and a
+ * new manifest. If it were closed without that space, it could not even serve reads.
  */
 export async function requireRoomToOpen(directory: string): Promise<void> {
   const names = (await readdir(directory)).filter((name) => /\.log$|^MANIFEST-/.test(name));
@@ -46,7 +46,7 @@ export class RefusedRows {
     this.#before ??= await this.#read(db);
   }
 
-  /** Undoes the failed write if it has reached the disk after all. `corrupt` when the database has lost rows that it held. */
+  /** Undoes the failed write if it did reach the disk. Fails with `corrupt` if the database has lost rows. */
   async takeBack(db: LevelRows): Promise<void> {
     const before = this.#before!;
     const now = await this.#read(db);
@@ -54,7 +54,7 @@ export class RefusedRows {
     const rows = [...this.#rows.values()];
     const isDone = rows.every(({ change }, i) => isSame(now[i], change === undefined ? before[i] : change.value));
     if (!isDone)
-      throw new CairnError('corrupt', 'it was opened again after a failed write, and lacks what was there before');
+      throw new CairnError('corrupt', 'the database lost rows when it was reopened after a failed write');
     const undo = rows.map(({ key }, i) => {
       const value = before[i];
       return value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value };

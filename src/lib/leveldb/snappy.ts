@@ -1,11 +1,10 @@
-// Undoes the compression of Google's Snappy (its format_description.txt): the length, then pieces that are either bytes as they
-// are, or copies of bytes that came before.
+// Decompresses Snappy (see its format_description.txt): the length, then a sequence of literals and back-references.
 
 /** Throws a `RangeError` if the input is damaged. */
 export function unsnap(input: Buffer): Buffer {
   let at = 0;
   const take = (count: number): number => {
-    if (at + count > input.length) throw new RangeError('compressed bytes end too early');
+    if (at + count > input.length) throw new RangeError('the compressed data is truncated');
     at += count;
     return count === 0 ? 0 : input.readUIntLE(at - count, count);
   };
@@ -18,7 +17,7 @@ export function unsnap(input: Buffer): Buffer {
   const output = Buffer.alloc(length);
   let filled = 0;
   const room = (count: number) => {
-    if (filled + count > length) throw new RangeError('compressed bytes are more than they should be');
+    if (filled + count > length) throw new RangeError('the compressed data exceeds its declared length');
   };
   while (at < input.length) {
     const tag = take(1);
@@ -27,7 +26,7 @@ export function unsnap(input: Buffer): Buffer {
       const short = tag >>> 2;
       const count = 1 + (short < 60 ? short : take(short - 59));
       room(count);
-      if (at + count > input.length) throw new RangeError('compressed bytes end too early');
+      if (at + count > input.length) throw new RangeError('the compressed data is truncated');
       input.copy(output, filled, at, at + count);
       at += count;
       filled += count;
@@ -36,10 +35,10 @@ export function unsnap(input: Buffer): Buffer {
     const count = kind === 1 ? 4 + ((tag >>> 2) & 7) : 1 + (tag >>> 2);
     const distance = kind === 1 ? ((tag >>> 5) << 8) + take(1) : take(kind === 2 ? 2 : 4);
     room(count);
-    if (distance === 0 || distance > filled) throw new RangeError('compressed bytes copy what is not there');
-    // Byte by byte, since a copy may overlap with what it makes.
+    if (distance === 0 || distance > filled) throw new RangeError('the compressed data has an invalid back-reference');
+    // Byte by byte, since source and destination may overlap.
     for (let end = filled + count; filled < end; filled++) output[filled] = output[filled - distance]!;
   }
-  if (filled < length) throw new RangeError('compressed bytes are fewer than they should be');
+  if (filled < length) throw new RangeError('the compressed data is shorter than its declared length');
   return output;
 }

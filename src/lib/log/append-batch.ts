@@ -1,18 +1,18 @@
-// Encodes the records of one group commit as the pieces of one write. Heads, padding and small payloads are
-// gathered in one buffer, which the next commit uses again; larger payloads are written from the caller's memory.
+// Encodes the records of one group commit for one vectored write. Heads, padding and small payloads are coalesced in a
+// reused buffer; larger payloads are written from the caller's memory.
 
 import { limits } from '../../base/limits.js';
 import { encodeRecordHead, type NewRecord, type RecordPlace, recordBytes, recordHeadBytes } from './record.js';
 import type { Segment } from './segment.js';
 
-/** Is told in log order what became of records. `index` is the one that was passed to `enqueue` with the record. */
+/** Receives the outcome of each record, in log order. `index` is the value that was passed to `enqueue`. */
 export interface AppendObserver {
-  /** If it throws a `CairnError`, `failed` is called with that; the record stays in the log all the same. */
+  /** If this throws a `CairnError`, `failed` is called with it, but the record stays in the log. */
   durable(index: number, place: RecordPlace): void;
   failed(index: number, error: unknown): void;
 }
 
-/** A record on its way into the log. */
+/** A record that is queued for the log. */
 export class PendingAppend {
   /** Bytes of the whole record, its padding included. */
   readonly length: number;
@@ -35,8 +35,8 @@ export class BatchEncoder {
   #view = new DataView(this.#gathered.buffer);
 
   /**
-   * The bytes of these records, for places one after the other from the end of the
-   * segment on. They must be written before the next call, which uses the buffer again.
+   * Encodes the records for consecutive offsets from the segment's end. Write the result before the next call, which
+   * reuses the buffer.
    */
   encode(batch: readonly PendingAppend[], segment: Segment, saltChecksum: number): Uint8Array[] {
     this.#makeSpace(batch);

@@ -1,10 +1,9 @@
-// The one writer of a log. Records queue up in order of call; one group commit at a time takes the front of the queue: one
-// write, one sync, then every acknowledgement in order. How it fails:
-//   - a failed write rejects its batch. Whatever of it reached the file must never be taken for records, so the file is cut
-//     back, durably; where even that fails, the next append begins a new segment, whose header says where this one ends;
-//   - a failed sync says nothing about what is on disk, and neither would a second try. So the log takes no more
-//     appends.
-// A segment is durable before the next begins, and the next one's header before its first record.
+// The single writer of a log, with group commit. Records queue in call order, and one commit at a time takes the front
+// of the queue: one write, one sync, then every acknowledgement in order. On failure:
+//   - a failed write rejects its batch. Its partial bytes must never be replayed, so the file is durably truncated. If
+//     that fails too, the next append starts a new segment, whose header records where this one ends;
+//   - after a failed sync the disk's contents are unknown, and a retry would prove nothing, so the log refuses appends.
+// A segment is durable before the next is created, and a segment's header before its first record.
 
 import { join } from 'node:path';
 import type { Durability } from '../../base/blob-store.js';
@@ -47,7 +46,7 @@ export class Appender {
   #queue: PendingAppend[] = [];
   #queuedBytes = 0;
   #waiting: (() => void)[] = [];
-  /** Set while the next of `#waiting` are about to be let in. */
+  /** Set while the next group of `#waiting` is scheduled to be admitted. */
   #lettingIn = false;
   #running = false;
   #idle: (() => void)[] = [];
@@ -79,12 +78,12 @@ export class Appender {
     });
   }
 
-  /** Throws when it does not take the record; otherwise tells the witness later, once. */
+  /** Throws if it refuses the record. Otherwise it notifies the observer later, exactly once. */
   enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
     this.refuseWhenStopped();
     checkNewRecord(record);
     if (this.#queuedBytes >= limits.appendQueueBytesRefused) {
-      throw new CairnError('overloaded', `${this.#queuedBytes} bytes wait to be written to the log`);
+      throw new CairnError('overloaded', `the log's write queue is full (${this.#queuedBytes} bytes)`);
     }
     const pending = new PendingAppend(record, witness, index);
     this.#queue.push(pending);
@@ -127,8 +126,8 @@ export class Appender {
   }
 
   /**
-   * Syncs of one file never run side by side: when the system cannot write its
-   * bytes, it may tell only one of them, and the other's success then means nothing.
+   * Serializes syncs of a file: the kernel may report a write-back error to only one of two concurrent syncs, and the
+   * other's success would mean nothing.
    */
   async #syncInTurn({ file }: Segment): Promise<void> {
     const turn = this.#syncing.then(async () => {
@@ -144,7 +143,9 @@ export class Appender {
     return this.#mustSucceed(this.#deps.fs.syncDirectory(this.#deps.directory));
   }
 
-  /** Cuts a sealed segment's file to the segment's end, durably: an earlier cut of the same file may not have become durable. */
+  /**
+   * Durably truncates a sealed segment's file to the segment's end. An earlier truncation may not have been durable.
+   */
   async cut(segment: Segment): Promise<void> {
     const file = await this.#deps.fs.open(segment.file.path, 'write');
     if (file === undefined) return;
@@ -161,7 +162,7 @@ export class Appender {
     this.#refuseAfterSyncFailure();
   }
 
-  /** Refuses further appends, waits for those under way and makes them durable. */
+  /** Refuses further appends, waits for those in flight and makes them durable. */
   async close(): Promise<void> {
     this.#closed = true;
     if (this.#running) await new Promise<void>((resolve) => this.#idle.push(resolve));
@@ -170,7 +171,7 @@ export class Appender {
 
   #refuseAfterSyncFailure(): void {
     if (this.#syncFailure === undefined) return;
-    throw new CairnError('storage', 'the log takes no more writes since a sync failed', { cause: this.#syncFailure });
+    throw new CairnError('storage', 'the log refuses writes after a failed sync', { cause: this.#syncFailure });
   }
 
   #hasSpace(): boolean {
@@ -192,7 +193,10 @@ export class Appender {
     else for (const resolve of this.#idle.splice(0)) resolve();
   }
 
-  /** Lets in a few waiting callers in each turn of the event loop: their records count before the next are let in. */
+  /**
+   * Admits a few waiting callers per turn of the event loop, so that their records are counted before more are
+   * admitted.
+   */
   #letIn(): void {
     if (this.#lettingIn || !this.#hasSpace()) return;
     for (const resolve of this.#waiting.splice(0, limits.appendersLetInCountMax)) resolve();
@@ -295,7 +299,7 @@ export class Appender {
       await this.#mustSucceed(file.sync());
       await this.#mustSucceed(fs.syncDirectory(directory));
     } catch (error) {
-      // If the file stays, it has no records, or no whole header either; the next open copes with both.
+      // If the file remains, it has no records and perhaps no valid header; recovery handles both.
       await file.close().catch(() => {});
       await fs.remove(path).catch(() => {});
       throw error;
@@ -308,7 +312,7 @@ export class Appender {
     return segment;
   }
 
-  /** After a sync that fails, the log takes no more appends. */
+  /** Awaits a sync. If it fails, the log refuses all further appends. */
   async #mustSucceed(sync: Promise<void>): Promise<void> {
     try {
       await sync;

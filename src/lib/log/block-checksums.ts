@@ -1,5 +1,5 @@
-// Checksums of stored bytes: one CRC-32 for each block of `blockBytes`, the last block being what is left. A table of them
-// has four bytes a block, little-endian, in order. Cheap enough to be checked on every read.
+// Checksums of stored bytes: one CRC-32 per block of `blockBytes`; the last block may be shorter. A checksum table has
+// four little-endian bytes per block. Cheap enough to verify on every read.
 
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -16,7 +16,7 @@ export class BlockChecksums {
   #table = new Uint8Array(64);
   #blocks = 0;
   #checksum = 0;
-  /** Bytes of the block under way. */
+  /** The bytes of the current block so far. */
   #filled = 0;
 
   update(bytes: Uint8Array): void {

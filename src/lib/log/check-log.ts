@@ -1,5 +1,5 @@
-// Reads every byte of a log that nobody has open, and changes nothing. Also what no reader needs is checked, such as the second
-// copy of a header: where one byte has changed, the disk may lose others.
+// Verifies every byte of a closed log without changing it. That includes bytes that no reader needs, such as the second
+// copy of a header, since any corruption is a sign of a failing disk.
 
 import { join } from 'node:path';
 import { errorCode } from '../../base/errors.js';
@@ -25,15 +25,15 @@ export interface LogCheck {
   readonly wasClosed: boolean;
   /** Everything before this position is known to have been durable. */
   readonly durableTo?: LogPosition | undefined;
-  /** Called with each record in the order of the log. Without a payload, that is damaged. */
+  /** Called with each record in log order. `payload` is undefined if it is damaged. */
   readonly onRecord: (record: ScannedRecord, payload: Uint8Array | undefined) => void | Promise<void>;
-  /** Called with each stretch of bytes that are not as they were written, but for damaged payloads. */
+  /** Called with each damaged range, except damaged payloads. */
   readonly onFlaw: (flaw: LogFlaw) => void;
 }
 
 export interface LogFlaw extends RecordPlace {
   readonly path: string;
-  /** Whether records may have been there. */
+  /** Whether the range may have held records. */
   readonly isLoss: boolean;
 }
 
@@ -76,7 +76,7 @@ async function openSegment({ fs, directory, onFlaw }: LogCheck, id: number): Pro
 
 async function checkSegment({ onRecord, onFlaw, wasClosed, durableTo }: LogCheck, segment: Segment): Promise<void> {
   const { id, file, end, sealed } = segment;
-  // Without its header the segment has no valid record, and that is known already.
+  // Without a header no record is readable, and `openSegment` has already reported that.
   if (segment.header === undefined) return;
   const visit = async (record: ScannedRecord) => {
     const { payload, isPadded } = await readRecord(segment, record);
@@ -90,7 +90,7 @@ async function checkSegment({ onRecord, onFlaw, wasClosed, durableTo }: LogCheck
   });
 }
 
-/** The payload if it is whole, and whether only zeros follow it. */
+/** Returns the payload if it is intact, and whether the padding is all zeros. */
 async function readRecord(
   { file }: Segment,
   { place, meta, payloadBytes }: ScannedRecord,

@@ -1,7 +1,6 @@
-// A file of random bytes that holds space back for the moment when the disk is full. It is emptied
-// when work that cannot wait finds no room: work that frees space, such as a deletion, and what
-// databases must write to go on. From then on nothing new is stored until the disk has room for
-// the whole file again. A file that is too short tells the next process that the disk was full.
+// The disk reserve is a ballast file of random bytes. It is truncated when essential work hits a full disk: work that
+// frees space, such as a deletion, and the writes that databases need to keep running. From then on no new data is
+// stored until the whole file fits again. A short file shows the next process that the disk was full.
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -14,12 +13,12 @@ export interface DiskReserveDeps {
   /** No other process may use it. */
   readonly directory: string;
   readonly random: Random;
-  /** Called when the disk becomes full, and when it has room again. */
+  /** Called when the disk becomes full, and when it has free space again. */
   readonly onFull: (isFull: boolean) => void;
 }
 
 export function diskIsFull(): CairnError {
-  return new CairnError('no_space', 'the disk is full: nothing new is stored until something is deleted, or room made');
+  return new CairnError('no_space', 'the disk is full: writes are refused until space is freed');
 }
 
 export class DiskReserve {
@@ -27,7 +26,7 @@ export class DiskReserve {
   readonly #path: string;
   #heldBytes = 0;
   #isFull = false;
-  /** How often the reserve was given up. */
+  /** How many times the reserve has been released. */
   #lendings = 0;
   #working: Promise<void> = Promise.resolve();
 
@@ -49,7 +48,7 @@ export class DiskReserve {
     return reserve;
   }
 
-  /** Whether the reserve was given up and has not been restored yet. */
+  /** Whether the reserve has been released and not yet restored. */
   get isFull(): boolean {
     return this.#isFull;
   }
@@ -59,7 +58,7 @@ export class DiskReserve {
     if (this.#isFull) throw diskIsFull();
   }
 
-  /** Runs work that cannot wait. If the disk has no room for it, gives up the reserve and runs it again. */
+  /** Runs essential work. If it fails with `no_space`, releases the reserve and retries once. */
   async spend<T>(work: () => Promise<T>): Promise<T> {
     const before = this.#lendings;
     try {
@@ -73,15 +72,15 @@ export class DiskReserve {
   }
 
   /**
-   * How many bytes could be written without the reserve, and with it.
-   * Room is scarce when less is free than the reserve usually takes.
+   * The free space without and with the reserve. Space is scarce if the disk is full or has less free than the
+   * reserve's usual size.
    */
   async room(): Promise<{ readonly freeBytes: number; readonly allBytes: number; readonly isScarce: boolean }> {
     const { usualBytes, freeBytes } = await this.#space();
     return { freeBytes, allBytes: freeBytes + this.#heldBytes, isScarce: this.#isFull || freeBytes < usualBytes };
   }
 
-  /** Gives up the reserve. */
+  /** Releases the reserve. */
   lend(): Promise<void> {
     return this.#inTurn(async () => {
       const isLent = this.#isFull && this.#heldBytes === 0;
@@ -93,8 +92,8 @@ export class DiskReserve {
   }
 
   /**
-   * Restores the reserve to its usual size if the disk has that much and some to spare.
-   * A reserve that is whole grows by `extraBytes`, if there is room for that, too.
+   * Restores the reserve to its usual size if that fits with a margin. A complete reserve grows by `extraBytes` if
+   * those fit too.
    */
   refill(extraBytes = 0): Promise<void> {
     return this.#inTurn(async () => {
@@ -106,7 +105,7 @@ export class DiskReserve {
     });
   }
 
-  /** On a full disk, holds what is free, so that other programs leave it to the next process. */
+  /** On a full disk, claims the free space, so that other programs cannot take it before the next start. */
   close(): Promise<void> {
     return this.#inTurn(async () => {
       if (!this.#isFull) return;
@@ -117,7 +116,7 @@ export class DiskReserve {
 
   #inTurn(work: () => Promise<void>): Promise<void> {
     this.#working = this.#working.then(work).catch((error: unknown) => {
-      // Resizing the reserve only helps: callers that lack space find out by their own writes.
+      // Resizing is best effort: callers that lack space learn that from their own writes.
       if (!(error instanceof CairnError)) throw error;
     });
     return this.#working;
@@ -150,7 +149,7 @@ export class DiskReserve {
     }
   }
 
-  /** The bytes are random, since some file systems compress what they store, and take no blocks for zeros. */
+  /** Random bytes, since some file systems compress data or allocate no blocks for zeros. */
   async #grow(file: OpenFile, bytes: number): Promise<void> {
     const { reservePieceBytes, reservePiecesCount } = limits;
     const count = Math.min(reservePiecesCount, Math.ceil((bytes - this.#heldBytes) / reservePieceBytes));

@@ -1,8 +1,8 @@
-// An exclusive lock on a file. The system releases it when the process ends, however it ends. The add-on
-// `fs-native-extensions` locks the open file. Where the add-on does not load, LevelDB takes the lock: each
-// database locks the file `LOCK` in its directory, which may be a link to the file. LevelDB's lock belongs
-// to the whole process. The two kinds exclude each other, so processes may use different ones. A process
-// loses the second kind when it closes any descriptor of the file, so only this module opens a locked file.
+// An exclusive file lock, which the kernel releases when the process exits. It uses the add-on `fs-native-extensions`
+// to lock the open file. If the add-on does not load, it falls back to LevelDB, which locks the file `LOCK` in its
+// directory, here a symlink to the target. The two kinds of lock exclude each other, so processes may mix them.
+// LevelDB's lock is per process and is lost when any descriptor of the file is closed, so only this module may open a
+// locked file.
 
 import { statSync } from 'node:fs';
 import { rm, symlink } from 'node:fs/promises';
@@ -31,7 +31,7 @@ function loadAddon(): LockAddon | undefined {
 
 let loaded: LockAddon | undefined | 'not loaded' = 'not loaded';
 
-/** Takes a file's lock, as `FileSystem.lock` promises. `open` must create the file if it does not exist. */
+/** Implements `FileSystem.lock`. `open` must create the file if it does not exist. */
 export async function lockFile(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
   if (loaded === 'not loaded') loaded = loadAddon();
   return loaded === undefined ? lockForProcess(path, note, open) : attempt(note, open, lockOpenFile(loaded));
@@ -68,7 +68,7 @@ function lockOpenFile({ tryLock }: LockAddon): TryLock {
   };
 }
 
-/** Notes in files that this process has locked through LevelDB. */
+/** The owner text of each file that this process has locked through LevelDB. */
 const keyRecords = new Map<string, string>();
 
 async function lockForProcess(path: string, note: string, open: () => Promise<OpenFile>): Promise<LockAttempt> {
@@ -94,7 +94,7 @@ const lockThroughLevel: TryLock = async ({ path }) => {
   let db: { close(): Promise<void> } | undefined;
   try {
     await symlink(resolve(path), join(directory, 'LOCK'));
-    // Not before there is the link: a database opens itself soon after it is made, and would make a lock file of its own.
+    // Only after the symlink exists: a new database opens itself, and would create its own lock file.
     const level = new Level(directory);
     db = level;
     await level.open();
@@ -105,12 +105,12 @@ const lockThroughLevel: TryLock = async ({ path }) => {
     if (errorCode(failure) === 'unavailable') return undefined;
     throw failure;
   } finally {
-    // The database has opened its files, and needs the directory no more.
+    // The database has opened its files, and no longer needs the directory.
     await rm(directory, { recursive: true, force: true });
   }
 };
 
-/** The note is only for people, so it may be missing on a full disk. After a crash it may name a process that has ended. */
+/** Best effort: the text is only informational. It may be missing on a full disk, or stale after a crash. */
 async function writeNote(file: OpenFile, note: string): Promise<void> {
   try {
     await file.truncate(0);

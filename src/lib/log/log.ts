@@ -1,7 +1,7 @@
-// The append-only record log: one directory of segment files `<16 hex digits>.log`, one writer, any number of
-// readers. Every later open replays the acknowledged records, in order, until their segment is removed. A
-// record that was never acknowledged may be replayed after a crash, whole or not at all. The caller must see to
-// it that only one process has the log open. This file composes the parts: recovery, appender, scanner, reader.
+// An append-only write-ahead log: a directory of segment files `<16 hex digits>.log`, with one writer and any number of
+// readers. Every later open replays the acknowledged records in order, until their segment is removed. An
+// unacknowledged record may be replayed after a crash, whole or not at all. The caller must ensure that only one
+// process has the log open.
 
 import type { Durability } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -26,9 +26,9 @@ export interface LogDeps {
   readonly durability: Durability;
   /** A segment that has reached this size takes no further record. */
   readonly segmentBytesTarget: number;
-  /** When a record fails, so do all that wait behind it: no record is in the log without those before it. */
+  /** If set, a failed record also fails all records queued after it, so the log has no gaps. */
   readonly isSequence?: boolean;
-  /** Everything before this position was durable once. There, a damaged record is not taken for the end of the log. */
+  /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
   readonly durableTo?: LogPosition | undefined;
   readonly random: Random;
   readonly clock: Clock;
@@ -70,25 +70,24 @@ export class Log {
   }
 
   /**
-   * Enqueues synchronously: the order of calls is the order of the log. When the record is durable (in 'memory' mode: written),
-   * calls `onDurable` synchronously in log order, then resolves. The caller's bytes must stay unchanged until then. A rejected
-   * record is in no later replay, unless the machine stops before the log is used again, or `onDurable` threw the error.
-   * Fails with `too_large`, `no_space`, `overloaded`, `unavailable`
-   * when closed; with `storage` for any other failure of the disk.
+   * Enqueues synchronously, so call order is log order. When the record is durable (in 'memory' mode: written), calls
+   * `onDurable` synchronously in log order, then resolves. The caller's bytes must not change until then. A rejected
+   * record is never replayed, unless the machine stops before the log is used again, or `onDurable` threw the error.
+   * Fails with `too_large`, `no_space`, `overloaded`, `unavailable` when closed, or `storage` for other disk errors.
    */
   append(record: NewRecord, onDurable: (place: RecordPlace) => void): Promise<void> {
     return this.#appender.append(record, onDurable);
   }
 
   /**
-   * Like `append`, for one record of many: instead of a promise there is a witness. Its `durable` or `failed` is called later,
-   * in log order, once, with the index given here. Throws when the record is not taken; the witness is then not called.
+   * Like `append`, but with an observer instead of a promise, for bulk writes. One of its methods is called later,
+   * once, in log order, with `index`. If this call throws, the observer is not called.
    */
   enqueue(record: NewRecord, witness: AppendObserver, index: number): void {
     this.#appender.enqueue(record, witness, index);
   }
 
-  /** Resolves when the append queue has room; await it before `append` and `enqueue`. */
+  /** Backpressure: await this before `append` or `enqueue`. */
   waitForRoom(): Promise<void> {
     return this.#appender.waitForRoom();
   }
@@ -109,9 +108,9 @@ export class Log {
   }
 
   /**
-   * Opens one record and pins its segment, from the call on. `lengthHint`: bytes to fetch with the first read (the record's
-   * length when known), so that a small record costs one read. `not_found` when the segment was removed; `corrupt` when
-   * header, meta or block table do not check out.
+   * Opens one record and pins its segment synchronously. `lengthHint` is the size of the first read; pass the record's
+   * length if known, so that a small record costs one read. Fails with `not_found` if the segment was removed, or
+   * `corrupt` if the head fails its checksum.
    */
   async openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader> {
     const segment = this.#pin(at.segment);
@@ -119,8 +118,8 @@ export class Log {
   }
 
   /**
-   * Like `openRecord`, but within this turn of the event loop, for a small record that the system is likely
-   * to have in memory. Undefined where the caller must use `openRecord`, which also reports what is wrong.
+   * A synchronous `openRecord` for a small record that is probably in the page cache. Undefined if the caller must use
+   * `openRecord`, which also reports errors.
    */
   openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined {
     const segment = this.#segments.get(at.segment);
@@ -143,21 +142,24 @@ export class Log {
     this.#appender.roll();
   }
 
-  /** Like `roll`, but begins the new segment at once. If the disk has no room for its header, the next append tries again. */
+  /**
+   * Like `roll`, but starts the new segment immediately. If its header does not fit on disk, the next append tries
+   * again.
+   */
   seal(): Promise<void> {
     return this.#appender.seal();
   }
 
   /**
-   * Removes a sealed segment, durably. Readers that hold it keep reading until they close. After a failure it is still
-   * there, or may be again after a restart.
+   * Durably removes a sealed segment. Open readers can keep reading it. After a failure the segment may still exist, or
+   * reappear after a restart.
    */
   async remove(id: number): Promise<void> {
     this.#appender.refuseWhenStopped();
     const segment = this.#segments.get(id);
     if (segment === undefined) throw notFound(id);
     assert(segment.sealed, 'only a sealed segment is removed');
-    // Only this segment's header says where the one before it ends, so that one's file must end there first.
+    // Only this segment's header records where the previous one ends, so truncate that one's file first.
     const previous = this.#segments.get(segment.header?.previousSegment ?? 0);
     if (previous !== undefined) await this.#appender.cut(previous);
     await this.#deps.fs.remove(segment.file.path);
@@ -167,7 +169,7 @@ export class Log {
     await segment.release();
   }
 
-  /** Waits for appends under way and makes them durable. Later calls fail; records held open stay readable. */
+  /** Waits for appends in flight and makes them durable. Later calls fail; open records stay readable. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

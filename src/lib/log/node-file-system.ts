@@ -1,5 +1,5 @@
-// The operating system's files. Calls go through `node:fs` callbacks: under 16 concurrent readers one positioned read
-// costs half of what it costs through promise file handles.
+// The `FileSystem` of the operating system. It uses `node:fs` callbacks: with 16 concurrent readers, a positioned read
+// costs half as much as through promise file handles.
 
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -14,7 +14,7 @@ import { PromptReads } from './prompt-reads.js';
 
 type Failure = NodeJS.ErrnoException;
 
-/** Runs one callback-style call; its failure says what was tried on which path. */
+/** Runs one callback-style call. Its error names the operation and the path. */
 function call<T>(
   doing: string,
   path: string,
@@ -34,7 +34,7 @@ function failedWith(error: unknown, ...codes: string[]): boolean {
   return cause?.code !== undefined && codes.includes(cause.code);
 }
 
-/** One for all files, as if they were on one disk. */
+/** Shared by all files, as if they were on one disk. */
 export const promptReads = new PromptReads(systemClock, processorWaitMilliseconds);
 
 class NodeFile implements OpenFile {
@@ -47,7 +47,7 @@ class NodeFile implements OpenFile {
   ) {}
 
   async size(): Promise<number> {
-    return (await call<fs.Stats>('measuring', this.path, (done) => fs.fstat(this.fd, done))).size;
+    return (await call<fs.Stats>('reading the size of', this.path, (done) => fs.fstat(this.fd, done))).size;
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
@@ -83,7 +83,7 @@ class NodeFile implements OpenFile {
 
   async truncate(size: number): Promise<void> {
     this.#cutSinceSync = true;
-    await call<void>('cutting', this.path, (done) => fs.ftruncate(this.fd, size, done));
+    await call<void>('truncating', this.path, (done) => fs.ftruncate(this.fd, size, done));
   }
 
   async sync(): Promise<void> {
@@ -125,12 +125,12 @@ async function syncDirectory(path: string): Promise<void> {
 
 async function makeDirectory(given: string, mode: number): Promise<void> {
   const path = resolve(given);
-  const topMade = await call<string | undefined>('making', path, (done) =>
+  const topMade = await call<string | undefined>('creating', path, (done) =>
     fs.mkdir(path, { recursive: true, mode }, done),
   );
   if (topMade === undefined) {
-    // An earlier process may have made the directory, but ended before that
-    // was durable. This process may lack the right to open the parent.
+    // An earlier process may have created the directory but exited before syncing it. This process may lack permission
+    // to open the parent.
     await syncDirectory(dirname(path)).catch((error: unknown) => {
       if (!failedWith(error, 'EACCES', 'EPERM')) throw error;
     });
@@ -187,5 +187,5 @@ const fileSystemWith = (modes: { readonly file: number; readonly directory: numb
 
 export const nodeFileSystem: FileSystem = fileSystemWith({ file: 0o644, directory: 0o777 });
 
-/** For what holds secrets: only the owner has access to new files and directories, whatever the umask is. */
+/** For secrets: only the owner can access new files and directories, regardless of the umask. */
 export const privateFileSystem: FileSystem = fileSystemWith({ file: 0o600, directory: 0o700 });

@@ -1,13 +1,13 @@
-// How long this thread has been ready to run while others had the processors. Only
-// Linux tells this, in nanoseconds, in the second field of `schedstat` (proc(5)).
+// This thread's run queue delay: the time it was runnable but waiting for a CPU. Only Linux reports it, in nanoseconds,
+// in the second field of `schedstat` (proc(5)).
 
 import { openSync, readSync } from 'node:fs';
 
-/** Stays open, since this is asked often when the machine is busy. Each thread has its own. */
+/** Stays open, since it is read often on a busy machine. Each thread has its own. */
 let file: number | undefined;
 const line = Buffer.alloc(128);
 
-/** Milliseconds from an arbitrary start; always 0 where the system does not tell. */
+/** Milliseconds since an arbitrary start; always 0 if the system does not report it. */
 export function processorWaitMilliseconds(): number {
   try {
     file ??= openSync('/proc/thread-self/schedstat', 'r');

@@ -1,10 +1,8 @@
-// Decides whether a small read is made at once, in this turn of the event loop, or by the thread pool. If the system has
-// the bytes in memory, a read at once takes a few microseconds, and handing it to a thread many times that. But a read
-// that goes to the disk blocks the event loop. No call of Node tells the two apart beforehand, so an account is kept: each
-// read at once earns the time that a thread would have cost, and is charged the time it took. Time in which this thread
-// waited for a processor is not charged: on a busy machine it is most of the total, and the pool's threads would have
-// waited, too. There it also takes much longer to wake a thread, so what reads at once earn is measured where reads are handed
-// over. When the account is overdrawn, no read is made at once for a while, each time in a row for twice as long.
+// Decides whether a small read runs synchronously or in the thread pool. From the page cache, a synchronous read takes
+// a few microseconds, far less than a hand-over to the pool; from the disk, it blocks the event loop. Node cannot
+// predict which it will be, so this class keeps a balance: each synchronous read earns the measured cost of a hand-over
+// and is charged its own duration. Run queue delay is not charged, since it dominates on a busy machine and would delay
+// the pool's threads too. When the balance goes negative, synchronous reads pause, with exponential backoff.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -17,23 +15,26 @@ export class PromptReads {
   #balanceMilliseconds = 0;
   #resumesAt = Number.NEGATIVE_INFINITY;
   #pauseMilliseconds = 0;
-  /** What handing a read to a thread took this one lately, on average. */
+  /** A moving average of this thread's time to hand a read to the pool. */
   #handOverMilliseconds = 0;
 
-  /** `waited` tells how many milliseconds this thread has waited for a processor so far. */
+  /** `waited` returns this thread's total run queue delay, in milliseconds. */
   constructor(clock: Pick<Clock, 'monotonic'>, waited: () => number) {
     this.#clock = clock;
     this.#waited = waited;
   }
 
-  /** Returns what `read` returns. Undefined, without calling it, for many bytes or while reads at once do not pay. */
+  /**
+   * Runs `read` and returns its result. Undefined, without reading, if `bytes` is too large or synchronous reads are
+   * paused.
+   */
   attempt(bytes: number, read: () => number): number | undefined {
     if (bytes > limits.promptReadBytesMax) return undefined;
     const start = this.#clock.monotonic();
     if (start < this.#resumesAt) return undefined;
     const got = read();
     const end = this.#clock.monotonic();
-    // No disk takes longer than this maximum: the process itself was suspended.
+    // Cap the charge: a longer duration means that the process was suspended, not that the disk was slow.
     const charge = Math.min(this.#timeOf(end - start), limits.promptReadChargeMillisecondsMax);
     this.#balanceMilliseconds += this.#worthMilliseconds(bytes) - charge;
     if (this.#balanceMilliseconds < 0) this.#pause(end);
@@ -44,7 +45,7 @@ export class PromptReads {
     return got;
   }
 
-  /** To be used for every read that the thread pool makes. */
+  /** Must wrap every read that is sent to the thread pool. */
   handOver(read: () => void): void {
     const start = this.#clock.monotonic();
     read();
@@ -59,8 +60,8 @@ export class PromptReads {
   }
 
   /**
-   * Subtracts the time that the thread waited for a processor since the last slow read.
-   * Most of that fell into this read; if all reads are slow, little time lies between them.
+   * For a slow read, subtracts the run queue delay since the last slow read. Most of it belongs to this read: if all
+   * reads are slow, they follow each other closely.
    */
   #timeOf(milliseconds: number): number {
     if (milliseconds <= limits.promptReadSlowMicroseconds / 1000) return milliseconds;

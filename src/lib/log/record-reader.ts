@@ -1,5 +1,5 @@
-// One record held open. Its head is checked when it is opened; each read checks the blocks
-// it touches. A small record is read into memory as a whole, by one read of the file.
+// An open record. Its head is verified on opening, and each read verifies the blocks it touches. A small record is
+// loaded whole with one file read.
 
 import { BufferPool } from '../../base/async/buffer-pool.js';
 import { assert, CairnError } from '../../base/errors.js';
@@ -21,9 +21,9 @@ const { blockBytes } = limits;
 /** For small records. Callers get copies of the bytes in these buffers. */
 const spares = new BufferPool(limits.pooledRecordBytes * limits.pooledRecordsCountMax);
 
-/** What records are read from: a segment, or whatever else holds records. */
+/** A container of records, such as a segment. */
 export interface RecordSource {
-  /** As `Segment` has it. */
+  /** See `Segment.saltChecksum`. */
   readonly saltChecksum: number | undefined;
   readonly file: Pick<OpenFile, 'path' | 'fd' | 'read' | 'readNow'>;
   /** Records end here. */
@@ -43,7 +43,7 @@ export class RecordReader {
   readonly #table: Uint8Array;
   /** The whole payload, if it came with the head and no caller has received it yet. */
   #payload: Uint8Array | undefined;
-  /** The buffer of `spares` that holds the record, to be given back on `close`. */
+  /** The pooled buffer that holds the record; returned on `close`. */
   #lent: Uint8Array | undefined;
   #closing: Promise<void> | undefined;
 
@@ -73,8 +73,8 @@ export class RecordReader {
   }
 
   /**
-   * Like `open`, but within this turn of the event loop, and with a reference of its own to the
-   * segment. Undefined unless one read gets the whole record at once; the caller must then use `open`.
+   * A synchronous `open` that takes its own reference to the segment. Undefined unless one synchronous read yields the
+   * whole record; the caller must then use `open`.
    */
   static openNow(segment: RecordSource, offset: number, lengthHint: number): RecordReader | undefined {
     const { saltChecksum, file } = segment;
@@ -100,14 +100,13 @@ export class RecordReader {
   }
 
   /**
-   * Returns the verified bytes of a range inside the payload; fails with `corrupt` when a
-   * block is damaged. The bytes belong to the caller, or lie in `scratch`. Every block that
-   * the range touches is read as a whole, so large payloads are best read in large ranges.
+   * Returns the verified bytes of a payload range, in memory that the caller owns or in `scratch`. Fails with `corrupt`
+   * if a block is damaged. Reads whole blocks, so large payloads are best read in large ranges.
    */
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
     const { start, end } = range;
     assert(this.#closing === undefined, 'a closed record is not read');
-    assert(start >= 0 && start <= end && end <= this.payloadBytes, 'a read lies inside its record');
+    assert(start >= 0 && start <= end && end <= this.payloadBytes, 'the range is inside the record');
     if (start === end) return new Uint8Array(0);
     const firstBlock = Math.floor(start / blockBytes);
     const from = firstBlock * blockBytes;
@@ -135,7 +134,7 @@ export class RecordReader {
     return payload.length;
   }
 
-  /** May be called again. */
+  /** Idempotent. */
   close(): Promise<void> {
     if (this.#closing === undefined) {
       if (this.#lent !== undefined) spares.give(this.#lent);

@@ -1,7 +1,7 @@
-// Records: what one is, and its bytes. A record starts at a multiple of 8 with its head: a header of 16 bytes, the meta,
-// and a CRC-32 for each 64 KiB of payload; then come the payload and zeros up to the next multiple of 8. The header's
-// checksum covers the segment's salt, the record's own offset and the rest of the head. So a record is valid at its one
-// place in its one segment, and no bytes a caller stores can pass for one. `docs/FORMATS.md` has the table.
+// The record format (docs/reference/formats.md). A record is 8-byte aligned. Its head consists of a 16-byte header, the
+// meta, and a CRC-32 per 64 KiB of payload; the payload and zero padding follow. The header's checksum covers the
+// segment's salt, the record's offset and the rest of the head. So a record is valid only at its own offset in its own
+// segment, and stored data can never be mistaken for a record.
 
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -21,7 +21,7 @@ export function isBefore(a: LogPosition, b: LogPosition): boolean {
   return a.segment < b.segment || (a.segment === b.segment && a.offset < b.offset);
 }
 
-/** Where a whole record lies, its padding included. */
+/** The location of a whole record, including its padding. */
 export interface RecordPlace {
   readonly segment: number;
   readonly offset: number;
@@ -86,7 +86,7 @@ export function checkNewRecord(record: NewRecord): void {
   }
 }
 
-/** Writes the head of a record that will lie at `offset` of its segment into `target` at `at`. */
+/** Writes the head of a record into `target` at `at`. `offset` is the record's position in its segment. */
 export function encodeRecordHead(
   target: DataView<ArrayBuffer>,
   at: number,
@@ -107,8 +107,8 @@ export function encodeRecordHead(
 }
 
 /**
- * The header of a record that may start at `at`; undefined if its fields
- * make no sense. Only `headIsValid` proves that a record is there.
+ * Decodes a candidate header at `at`; undefined if its fields are invalid. Only `headIsValid` proves that it is a
+ * record.
  */
 export function decodeRecordHeader(bytes: Uint8Array, at: number): RecordHeader | undefined {
   if (bytes.length - at < recordHeaderBytes) return undefined;
@@ -124,19 +124,16 @@ export function headIsValid(head: Uint8Array, saltChecksum: number, offset: numb
   return headChecksum(head, saltChecksum, offset) === readUint32(head, 0);
 }
 
-/** The value from which the checksums of all heads of a segment are continued. */
+/** The initial value of all head checksums in a segment. */
 export function checksumOfSalt(salt: Uint8Array): number {
   return crc32(salt);
 }
 
-/** Scratch space: the offset as it enters a checksum, with room for the rest of a small head behind it. */
+/** Scratch space for checksumming: the offset, followed by the rest of a small head. */
 const scratch = new Uint8Array(128);
 const scratchView = new DataView(scratch.buffer);
 const offsetBytes = scratch.subarray(0, 8);
-/**
- * The part of the scratch space that the last small head took. Most
- * heads of a log are equally long, so a new view is seldom made.
- */
+/** The view of `scratch` that the last small head used. Most heads have the same length, so it is usually reused. */
 let checked = offsetBytes;
 
 function headChecksum(head: Uint8Array, saltChecksum: number, offset: number): number {

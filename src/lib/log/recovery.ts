@@ -1,7 +1,7 @@
-// Opens a log: finds its segments, learns where each ends, removes what a crash left behind, and replays the records.
-// Nothing new is written into a segment here. A segment ends where the header of the next one says; the last one ends
-// at its first record that is not whole. Appends may go on in the last segment only if the file ends there, too, and
-// the caller knew that place as the end of the log: then everything in it was durable, and nothing lies behind.
+// Log recovery: finds the segments and their ends, removes half-created ones, and replays the records. It appends
+// nothing. A segment ends where the next one's header says; the last one ends at its first torn record. Appends
+// continue in the last segment only if its file also ends there, and either the segment is empty or the caller knew
+// that position as the end of the log, which proves that all of it was durable.
 
 import { join } from 'node:path';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -15,7 +15,7 @@ import { decodeSegmentHeader, type SegmentHeader, segmentHeaderAreaBytes } from 
 export interface RecoveryDeps {
   readonly fs: FileSystem;
   readonly directory: string;
-  /** Everything before this position was durable once. There, a damaged record is not the end of the log. */
+  /** Everything before this position was once durable, so damage there is not treated as a torn tail. */
   readonly durableTo: LogPosition | undefined;
   readonly onDamage: (stretch: DamagedStretch) => void;
 }
@@ -24,7 +24,7 @@ export interface RecoveredLog {
   /** In ascending order of id. */
   readonly segments: Map<number, Segment>;
   readonly last: Segment | undefined;
-  /** Whether appends may go on in `last`. Otherwise they begin a new segment. */
+  /** Whether appends may continue in `last`. Otherwise they start a new segment. */
   readonly continues: boolean;
   readonly nextSegment: number;
 }
@@ -37,8 +37,8 @@ export interface FoundSegment {
 }
 
 /**
- * Fails with `out_of_range` when `from` lies behind the end of the log: the log has then lost records that
- * the caller has seen, and whatever the caller derived from them must be derived anew from the whole log.
+ * Fails with `out_of_range` if `from` is past the end of the log. The log has then lost records that the caller has
+ * seen, so the caller must rebuild its state from the whole log.
  */
 export async function recoverLog(
   deps: RecoveryDeps,
@@ -120,8 +120,8 @@ async function makeLastWritable({ fs }: RecoveryDeps, found: FoundSegment[]): Pr
 }
 
 /**
- * Finds where each segment ends: where the header of the next one says. Without that header, a segment ends with its
- * file: either the next segment was removed, and the file cut before, or the header is damaged, and the end is not known.
+ * Finds each segment's end from the next one's header. Without that header, the end is the file's size: either the next
+ * segment was removed, after this file was truncated, or its header is damaged and the true end is unknown.
  */
 export function withEnds(found: readonly FoundSegment[]): Map<number, Segment> {
   const ends = new Map<number, number>();
@@ -140,17 +140,17 @@ function checkStart(from: LogPosition | undefined, last: Segment | undefined): v
   const end: LogPosition = { segment: last?.id ?? 0, offset: last?.end ?? 0 };
   if (from === undefined || from.segment < end.segment) return;
   if (from.segment === end.segment && from.offset <= end.offset) return;
-  const [asked, there] = [from, end].map(({ segment, offset }) => `segment ${segment}, byte ${offset}`);
-  throw new CairnError('out_of_range', `the log ends at ${there}, before ${asked}, up to where it was read`);
+  const [requested, actual] = [from, end].map(({ segment, offset }) => `segment ${segment}, byte ${offset}`);
+  throw new CairnError('out_of_range', `the log ends at ${actual}, before the replay position at ${requested}`);
 }
 
-/** Where the replay of a segment begins; undefined when all of it lies before `from`. */
+/** The offset where a segment's replay starts; undefined if the whole segment precedes `from`. */
 function startIn(segment: Segment, from: LogPosition | undefined): number | undefined {
   if (from === undefined || segment.id > from.segment) return segmentHeaderAreaBytes;
   return segment.id === from.segment ? from.offset : undefined;
 }
 
-/** Replays the last segment, finds its end, makes all before it durable, and returns whether appends may go on there. */
+/** Replays the last segment, finds its end and syncs it. Returns whether appends may continue in it. */
 async function replayLast(
   { durableTo, onDamage }: RecoveryDeps,
   last: Segment,
@@ -169,8 +169,8 @@ async function replayLast(
 }
 
 /**
- * Writes the replayed bytes once more, unchanged. If a sync failed under an earlier process, the system may
- * go on showing bytes that it has given up writing to the disk; a sync alone would not bring them there.
+ * Rewrites the replayed bytes unchanged. After an earlier process's failed sync, the page cache may hold bytes that the
+ * kernel has stopped trying to write, and a sync alone would not persist them.
  */
 async function writeAgain({ file, end }: Segment, start: number): Promise<void> {
   const buffer = new Uint8Array(Math.min(limits.scanWindowBytes, Math.max(0, end - start)));

@@ -1,4 +1,4 @@
-// Replaces a small file as a whole, so that nobody ever reads it half written.
+// Replaces a small file atomically, by writing a temporary file and renaming it.
 
 import { dirname } from 'node:path';
 import type { FileSystem } from './file-system.js';

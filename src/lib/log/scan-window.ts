@@ -1,5 +1,5 @@
-// The part of a file that a scan has in memory. Reading forward costs one read
-// for each window; a jump over a large payload skips the bytes in between.
+// The read buffer of a scan. Sequential reading costs one read per window, and large payloads are skipped without being
+// read.
 
 import { limits } from '../../base/limits.js';
 import type { OpenFile } from './file-system.js';

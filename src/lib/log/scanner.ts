@@ -1,7 +1,7 @@
-// Scans the records of one segment. Damage can mean two things, so there are two scans. In a sealed segment every
-// byte was durable once, so damage is an accident: it is reported, and the scan goes on at the next valid record. In
-// the last segment a crash may have torn a write: the log ends at the first record that is not whole. Only when a
-// valid record follows farther behind than one group commit reaches was that place durable once, and damaged later.
+// Scans the records of one segment, in one of two modes. Every byte of a sealed segment was once durable, so damage
+// there is reported and the scan resumes at the next valid record. The last segment may have a torn tail, so the log
+// ends at its first incomplete record. The exception is a valid record that follows by more than the size of one group
+// commit, which proves that the damaged bytes were once durable.
 
 import { assert } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -36,8 +36,8 @@ export interface DamagedStretch {
 }
 
 /**
- * Visits the records of [start, scanEnd) in order, without reading their payloads. Bytes that a too short
- * file lacks count as damaged. A failed read fails the scan: it does not show that the bytes are damaged.
+ * Visits the records of [start, scanEnd) in order, without reading their payloads. Bytes missing from a truncated file
+ * count as damaged. An I/O error fails the scan, since it does not prove damage.
  */
 export async function scanSealed(
   segment: Segment,
@@ -78,8 +78,8 @@ export async function scanSealed(
 }
 
 /**
- * Visits the records of the last segment from `start` on, and returns where the segment ends: at the first record that
- * is not whole, payload included. If that place was provably durable once, the damage is skipped as in a sealed segment.
+ * Visits the records of the last segment from `start`, and returns the offset of the first record whose head or payload
+ * is torn. Damage that was provably once durable is skipped, as in a sealed segment.
  */
 export async function scanTail(
   segment: Segment,

@@ -1,6 +1,5 @@
-// Reads the segments of a log that another thread writes. A segment is opened when a record of it is first
-// asked for, and kept open; only a limited number are. Open records keep their segment open, as in the log
-// itself. The writer's thread must report removed segments to `forget`: until then their files take up space.
+// Reads the segments of a log that another thread writes, through an LRU cache of open files. An open record keeps its
+// segment open. The writer's thread must report removed segments to `forget`; until then their files use disk space.
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -14,7 +13,7 @@ import { decodeSegmentHeader, segmentHeaderAreaBytes } from './segment-header.js
 export class SegmentFiles {
   readonly #fs: FileSystem;
   readonly #directory: string;
-  /** In order of use, the latest last. */
+  /** Least recently used first. */
   readonly #segments = new Map<number, Promise<Segment>>();
   /** Those of `#segments` that have been opened. */
   readonly #opened = new Map<number, Segment>();

@@ -1,6 +1,6 @@
-// The header of a segment file. The file begins with two copies of it, so that one damaged sector
-// does not cost the segment. Only the header has the salt of the segment's records, and says where
-// the segment before it ends. So a segment with a torn tail is sealed without being written to.
+// The header of a segment file. It is stored twice, so that one bad sector does not lose the segment. It holds the salt
+// of the segment's records and the end of the previous segment, so a segment with a torn tail can be sealed without
+// writing to it.
 
 import type { Durability } from '../../base/blob-store.js';
 import { CairnError } from '../../base/errors.js';
@@ -14,7 +14,7 @@ export interface SegmentHeader {
   readonly previousEnd: number;
   /** 'disk': each group commit was durable before the next was written. */
   readonly durability: Durability;
-  /** Milliseconds since the Unix epoch; for people. */
+  /** Unix milliseconds; informational only. */
   readonly created: number;
 }
 
@@ -25,7 +25,7 @@ export const saltBytes = 16;
 const copyAt = [0, 2048];
 const headerBytes = 64;
 const formatVersion = 1;
-/** The one flag there is: the segment's records were acknowledged before they were durable. */
+/** The only flag: the segment's records were acknowledged before they were durable. */
 const memoryFlag = 1;
 const magic = Uint8Array.from('CAIRNLOG', (letter) => letter.charCodeAt(0));
 
@@ -46,9 +46,8 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
 }
 
 /**
- * Decodes the header from the first bytes of a file, from whichever copy is whole;
- * undefined when neither is. Fails with `failed_precondition` if a newer program wrote
- * the copy: every version keeps the 64 bytes, the magic, the version and the checksum.
+ * Decodes the first intact copy of the header; undefined if there is none. Fails with `failed_precondition` if a newer
+ * program wrote it. Every format version keeps the 64-byte size, the magic, the version and the checksum.
  */
 export function decodeSegmentHeader(area: Uint8Array): SegmentHeader | undefined {
   for (const at of copyAt) {

@@ -1,5 +1,5 @@
-// One segment of the log: its open file, the salt that its records are checked against, and where it ends. The log holds one
-// reference and every reader another. The file is closed with the last one, so readers can go on reading a removed segment.
+// One segment of the log: its open file, its salt and its end. It is reference-counted by the log and by each reader,
+// so readers can keep reading a removed segment.
 
 import { assert } from '../../base/errors.js';
 import type { OpenFile } from './file-system.js';
@@ -36,7 +36,7 @@ export class Segment {
     readonly id: number,
     readonly file: OpenFile,
     readonly header: SegmentHeader | undefined,
-    /** Records end here; whatever the file has behind it does not belong to the segment. */
+    /** Records end here. Any later bytes of the file are not part of the segment. */
     public end: number,
     public sealed: boolean,
   ) {
@@ -52,12 +52,12 @@ export class Segment {
   }
 
   acquire(): void {
-    assert(this.#references > 0, 'a closed segment is not taken again');
+    assert(this.#references > 0, 'a closed segment is not acquired');
     this.#references++;
   }
 
   async release(): Promise<void> {
-    assert(this.#references > 0, 'a segment is given back once');
+    assert(this.#references > 0, 'each reference to a segment is released once');
     if (--this.#references === 0) await this.file.close();
   }
 }

@@ -1,4 +1,4 @@
-// Opens the object store that an address names.
+// Opens an object store by its URL.
 
 import type { ObjectStore } from './object-store.js';
 import { RenewedKeys } from './s3/access-keys.js';
@@ -11,8 +11,8 @@ import { S3ObjectStore } from './s3/s3-object-store.js';
 export interface ObjectStoreDeps extends AttemptDeps, Surroundings {}
 
 /**
- * `s3://BUCKET/FOLDER`, as `bucketAddress` reads it. Fails with `invalid_argument` when the address is none, or keys are missing.
- * Asks the bucket nothing.
+ * Takes `s3://BUCKET/FOLDER`; see `bucketAddress`. Fails with `invalid_argument` if the URL is invalid or there are no
+ * credentials. Sends no request to the bucket.
  */
 export async function openObjectStore(url: string, deps: ObjectStoreDeps): Promise<ObjectStore> {
   const address = bucketAddress(url, await readAwsSettings(deps));

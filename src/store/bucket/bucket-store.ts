@@ -1,6 +1,6 @@
-// A `BlobStore` over an object store and the metadata, which any number of nodes share. Nothing on this machine's disk is needed: it is
-// a cache, an index that can be made anew, and room for uploads. When the other nodes have taken this one for dead, it joins them anew;
-// calls wait for that, and what was under way fails with `unavailable`.
+// A `BlobStore` over an object store and the metadata, shared by any number of nodes. The local disk holds only a read
+// cache, a rebuildable index and spooled uploads. Calls run in the node's current session. If that expires, calls in
+// flight fail with `unavailable`, and new calls wait while the node opens another session.
 
 import { backoff } from '../../base/async/backoff.js';
 import type {
@@ -31,35 +31,35 @@ import { type CheckOptions, LiveSession, type LiveSessionDeps } from './live-ses
 import type { Inventory } from './maintenance/inventory.js';
 import type { RebuildOptions, Rebuilt } from './maintenance/rebuilder.js';
 
-export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onNoted'> {
-  /** Releases what the store stands on, after the last session. */
+export interface BucketStoreDeps extends Omit<LiveSessionDeps, 'onKeyRecord'> {
+  /** Releases the store's resources after the last session. */
   readonly shutDown: () => Promise<void>;
 }
 
 export class BucketStore implements BlobStore {
-  /** They stay when the blobs are gone that they lead to. */
+  /** Key records outlive the blobs they point to. */
   readonly keyRecords: ListableKeyRecords;
   readonly #deps: BucketStoreDeps;
   readonly #calls = new Set<Promise<unknown>>();
-  /** Resolves when this node answers questions. */
+  /** Resolves when the session is ready to serve requests. */
   #session: Promise<LiveSession>;
   #current: LiveSession | undefined;
   #closing: Promise<void> | undefined;
 
   private constructor(deps: BucketStoreDeps) {
     this.#deps = deps;
-    this.keyRecords = this.#shareNotes();
+    this.keyRecords = this.#delegateKeyRecords();
     this.#session = this.#begin();
   }
 
-  /** Fails with `unavailable` when it takes too long to join the others. */
+  /** Fails with `unavailable` if no session can be opened in time. */
   static async open(deps: BucketStoreDeps): Promise<BucketStore> {
     const store = new BucketStore(deps);
     await store.#session;
     return store;
   }
 
-  /** Whoever starts just when the metadata loses a member need not start again. */
+  /** Retries transient failures, so that startup survives the loss of a metadata member. */
   async #begin(): Promise<LiveSession> {
     const { clock, random, report } = this.#deps;
     const end = clock.monotonic() + limits.bucketTimeoutMilliseconds;
@@ -67,9 +67,9 @@ export class BucketStore implements BlobStore {
       try {
         return await this.#join();
       } catch (err) {
-        const mayPass = ['unavailable', 'timeout'].includes(errorCode(err));
-        if (!mayPass || clock.monotonic() >= end) throw err;
-        report('warn', 'this node cannot join the others yet: trying again', { err });
+        const isTransient = ['unavailable', 'timeout'].includes(errorCode(err));
+        if (!isTransient || clock.monotonic() >= end) throw err;
+        report('warn', 'cannot open a bucket session yet; retrying', { err });
       }
       await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random));
     }
@@ -78,36 +78,36 @@ export class BucketStore implements BlobStore {
   async #join(): Promise<LiveSession> {
     let session: LiveSession | undefined;
     let isOver = false;
-    const onNoted = (note: Digest) => this.keyRecords.onWritten(note);
-    session = await LiveSession.open({ ...this.#deps, onNoted }, () => {
+    const onKeyRecord = (note: Digest) => this.keyRecords.onWritten(note);
+    session = await LiveSession.open({ ...this.#deps, onKeyRecord }, () => {
       isOver = true;
-      if (session !== undefined && this.#current === session) this.#joinAnew(session);
+      if (session !== undefined && this.#current === session) this.#reopenSession(session);
     });
     if (isOver) {
       await session.close();
-      throw new CairnError('unavailable', 'the other nodes took this one for dead before it could begin');
+      throw new CairnError('unavailable', "this node's session expired during startup");
     }
     this.#current = session;
     return session;
   }
 
-  #joinAnew(before: LiveSession): void {
+  #reopenSession(before: LiveSession): void {
     if (this.#closing !== undefined) return;
     this.#current = undefined;
     this.#session = this.#rejoin(before);
-    // Whoever calls is told.
+    // Callers that await the session get the error.
     this.#session.catch(() => {});
   }
 
   async #rejoin(before: LiveSession): Promise<LiveSession> {
     const { clock, report } = this.#deps;
-    await before.close().catch((err: unknown) => report('warn', 'a session of this node did not end well', { err }));
+    await before.close().catch((err: unknown) => report('warn', 'closing the expired bucket session failed', { err }));
     for (;;) {
       if (this.#closing !== undefined) throw closed();
       try {
         return await this.#join();
       } catch (err) {
-        report('warn', 'this node cannot join the others: trying again', { err });
+        report('warn', 'cannot open a bucket session; retrying', { err });
         await sleep(clock, limits.bucketRetryMilliseconds.most);
       }
     }
@@ -131,28 +131,28 @@ export class BucketStore implements BlobStore {
     });
   }
 
-  /** Fails with `unavailable` when it takes too long to join the others. */
+  /** Waits for the next session. Fails with `unavailable` on timeout. */
   async #joined(): Promise<LiveSession> {
     const { clock } = this.#deps;
-    const patience = new AbortController();
-    const late = sleep(clock, limits.bucketTimeoutMilliseconds, patience.signal).then(() => {
-      throw new CairnError('unavailable', 'this node has not joined the others yet: try again');
+    const timeout = new AbortController();
+    const late = sleep(clock, limits.bucketTimeoutMilliseconds, timeout.signal).then(() => {
+      throw new CairnError('unavailable', 'this node has no bucket session yet; try again');
     });
     late.catch(() => {});
-    return Promise.race([this.#session, late]).finally(() => patience.abort());
+    return Promise.race([this.#session, late]).finally(() => timeout.abort());
   }
 
-  #shareNotes(): ListableKeyRecords {
+  #delegateKeyRecords(): ListableKeyRecords {
     const count = () => this.#current?.keyRecords.count ?? Number.POSITIVE_INFINITY;
     return {
       onWritten() {},
-      /** While nobody knows, there may be any number. */
+      /** Infinite while there is no session, since the count is unknown. */
       get count() {
         return count();
       },
       read: (keys) => this.#call(({ keyRecords }) => keyRecords.read(keys)),
-      write: (some) => this.#change(({ keyRecords }) => keyRecords.write(some)),
-      keep: (some) => this.#change(({ keyRecords }) => keyRecords.keep(some)),
+      write: (batch) => this.#change(({ keyRecords }) => keyRecords.write(batch)),
+      keep: (batch) => this.#change(({ keyRecords }) => keyRecords.keep(batch)),
       written: (key, signal) => this.#call(({ keyRecords }) => keyRecords.written(key, signal)),
       list: (after, limit) => this.#call(({ keyRecords }) => keyRecords.list(after, limit)),
     };
@@ -186,47 +186,46 @@ export class BucketStore implements BlobStore {
     return this.#call(({ store }) => store.usage());
   }
 
-  /** Reads all blobs again. */
+  /** Verifies all blobs. */
   scrub(options: ScrubOptions): Promise<Scrubbed> {
     return this.#call((session) => session.scrub(options));
   }
 
-  /** Since when all blobs have been checked, by whichever node; 0 if never. */
+  /** The start time of the last complete scrub by any node; 0 if there was none. */
   get checkedSince(): number {
     return this.#current?.checkedSince ?? 0;
   }
 
-  /** See `LiveSession`. */
   takeInventory(): Promise<Inventory> {
     return this.#call((session) => session.takeInventory());
   }
 
-  /** See `LiveSession`. */
+  /** See `LiveSession.tidyUp`. */
   tidyUp(): Promise<void> {
     return this.#call((session) => session.tidyUp());
   }
 
-  /** See `LiveSession`. */
+  /** See `LiveSession.purge`. */
   purge(): Promise<void> {
     return this.#change((session) => session.purge());
   }
 
-  /** See `LiveSession`. */
+  /** See `LiveSession.check`. */
   check(options: CheckOptions): Promise<Inventory> {
     return this.#call((session) => session.check(options));
   }
 
-  /** Whether the blob is there, as far as this node knows. */
+  /** Whether this node's view has an undamaged copy of the blob. */
   hasWhole(hash: BlobHash): boolean {
     return this.#current?.hasWhole(hash) === true;
   }
 
-  /** Takes the bucket's word for which blobs there are. */
+  /** Rebuilds the blob index from the bucket's contents. */
   rebuild(options?: RebuildOptions): Promise<Rebuilt> {
     return this.#call(({ rebuilder }) => rebuilder.rebuild(options));
   }
 
-  /** As it was found when a node last compared the bucket with the metadata. */
+  /** The result of the last comparison of bucket and metadata by any node. */
   get difference(): Difference {
     return this.#current?.difference ?? noDifference;
   }
@@ -236,12 +235,12 @@ export class BucketStore implements BlobStore {
     return this.#current?.fence.isSuperseded === true;
   }
 
-  /** How often the cache on the disk had what was read. */
+  /** Hits and misses of the read cache. */
   get cacheReads(): CacheReads {
     return this.#deps.cache.reads;
   }
 
-  /** The metadata is known to have forgotten something. */
+  /** Whether the metadata is known to lack committed changes, as after a restore from a backup. */
   get isForgetful(): boolean {
     return this.difference.forgotten > 0 || this.isSuperseded;
   }
@@ -249,7 +248,7 @@ export class BucketStore implements BlobStore {
   /** Throws `failed_precondition` while the store `isForgetful`. */
   refuseForgetful(): void {
     if (!this.isForgetful) return;
-    const message = 'the metadata has forgotten some of what is in the bucket: run `cairn rebuild` first';
+    const message = 'the metadata is missing objects that are in the bucket: run `cairn rebuild` first';
     throw new CairnError('failed_precondition', message);
   }
 
@@ -263,7 +262,7 @@ export class BucketStore implements BlobStore {
     return this.#call((session) => session.listDamaged(options));
   }
 
-  /** See `SharedBlobs` in `retain/`. */
+  /** See `SharedBlobs` in `store/gc/`. */
   readonly takesOrders = true;
 
   condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
@@ -277,9 +276,9 @@ export class BucketStore implements BlobStore {
     });
   }
 
-  /** The bytes of all blobs, for the one node that lets unused ones go; 0 for the others. */
+  /** The total size of all blobs on the coordinator, which runs eviction; 0 on other nodes. */
   get bytesToWatch(): number {
-    return this.#current?.isFirst ? this.#current.bytes : 0;
+    return this.#current?.isCoordinator ? this.#current.bytes : 0;
   }
 
   close(): Promise<void> {

@@ -1,4 +1,5 @@
-// One session of this node, put together: it makes itself known, reads which blobs there are, follows the others, and only then answers.
+// One session of this node, with all its components. It registers in the metadata, starts its heartbeat, loads and
+// follows the commit log, and only then becomes ready to serve. It also runs the periodic maintenance.
 
 import type { ListOptions } from '../../base/blob-store.js';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -18,12 +19,12 @@ import { SegmentUsage } from '../cas/rows/segment-usage.js';
 import type { Scrubbed, ScrubOptions } from '../cas/scrub/scrubber.js';
 import type { StoreReport } from '../cas/store-report.js';
 import { CommitQueue } from '../cas/writes/commit-queue.js';
-import { findOwnObject } from './blob-reader.js';
+import { findLargeObject } from './blob-reader.js';
 import type { ObjectCache } from './cache/object-cache.js';
-import { type BlobUse, inheritUse, leftUseName } from './delete/blob-use.js';
-import { Garbage } from './delete/dead-objects.js';
+import { type BlobUse, inheritLeases, leaseHandOverName } from './delete/blob-use.js';
+import { DeadObjects } from './delete/dead-objects.js';
 import { Deletions } from './delete/deletions.js';
-import { Removals } from './delete/two-phase-delete.js';
+import { TwoPhaseDelete } from './delete/two-phase-delete.js';
 import {
   beatKey,
   checkedKey,
@@ -39,7 +40,7 @@ import {
 } from './format/commit-log-rows.js';
 import { logName } from './format/log-names.js';
 import { encodeLogObject } from './format/log-object.js';
-import { SharedOrder } from './log/commit-log.js';
+import { CommitLog } from './log/commit-log.js';
 import { CommitWriter } from './log/commit-writer.js';
 import { GenerationFence } from './log/generation-fence.js';
 import { endOfSession, Heartbeat } from './log/heartbeat.js';
@@ -47,14 +48,14 @@ import { InlineObjects } from './log/inline-objects.js';
 import { ObjectRows } from './log/object-rows.js';
 import { OpenReads } from './log/open-reads.js';
 import type { KnownRows, SavedRows } from './log/saved-rows.js';
-import { OwnChanges } from './log/session-changes.js';
+import { SessionChanges } from './log/session-changes.js';
 import { type Inventory, takeInventory } from './maintenance/inventory.js';
 import { LostObjects } from './maintenance/lost-objects.js';
 import { ObjectScrubber, type ObjectScrubberDeps } from './maintenance/object-scrubber.js';
-import { Leftovers } from './maintenance/orphans.js';
+import { Orphans } from './maintenance/orphans.js';
 import { Packer } from './maintenance/packer.js';
 import { Rebuilder } from './maintenance/rebuilder.js';
-import { SessionNotes } from './session-key-records.js';
+import { SessionKeyRecords } from './session-key-records.js';
 import { SessionStore } from './session-store.js';
 
 export interface LiveSessionDeps {
@@ -67,20 +68,23 @@ export interface LiveSessionDeps {
   /** As in `LocalStoreOptions`. */
   readonly indexMemoryBytes: number;
   readonly maintenanceIntervalMilliseconds: number;
-  /** As in `PackerParts`, if it is not to be as usual. */
+  /** Overrides the default; see `PackerDeps`. */
   readonly remarksMin?: number | undefined;
-  /** What people call this node. */
+  /** The node's display name. */
   readonly nodeName: string;
-  /** As in `RemovalsParts`. */
-  readonly findHeld: (parts: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
-  /** Undefined where blobs stay until they are deleted. */
+  /** See `TwoPhaseDeleteDeps`. */
+  readonly findHeld: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
+  /** Undefined unless the store is a cache with eviction. */
   readonly use: BlobUse | undefined;
-  /** This node has no clients, and only looks after the bucket. */
+  /** A guest has no clients and only does maintenance. */
   readonly isGuest?: boolean | undefined;
-  /** The metadata is saved in the bucket itself, which keeps all that the saved copy names. It needs no generations. */
+  /**
+   * The metadata is saved in the bucket itself, which retains every object that the saved copy lists. Disables
+   * generations.
+   */
   readonly isMetadataInBucket?: boolean | undefined;
   /** As `ListableKeyRecords.onWritten`. */
-  readonly onNoted: (note: Digest) => void;
+  readonly onKeyRecord: (note: Digest) => void;
   readonly clock: Clock;
   readonly random: Random;
   readonly report: StoreReport;
@@ -92,7 +96,7 @@ export interface CheckOptions extends ScrubOptions {
 
 export class LiveSession {
   readonly store: SessionStore;
-  readonly keyRecords: SessionNotes;
+  readonly keyRecords: SessionKeyRecords;
   readonly deletions: Deletions;
   readonly rebuilder: Rebuilder;
   readonly fence: GenerationFence;
@@ -100,16 +104,16 @@ export class LiveSession {
   readonly #id: string;
   readonly #index: IndexDb;
   readonly #rows: ObjectRows;
-  readonly #order: SharedOrder;
+  readonly #commitLog: CommitLog;
   readonly #heartbeat: Heartbeat;
-  readonly #changes: OwnChanges;
+  readonly #changes: SessionChanges;
   readonly #writer: CommitWriter;
   readonly #scrubber: ObjectScrubber;
   readonly #scrubbed: Omit<ObjectScrubberDeps, 'damaged' | 'storeAgain'>;
   readonly #stopping = new AbortController();
-  readonly #garbage: Garbage;
+  readonly #deadObjects: DeadObjects;
   readonly #packer: Packer;
-  readonly #leftovers: Leftovers;
+  readonly #orphans: Orphans;
   readonly #lost: LostObjects;
   readonly #inline: InlineObjects;
   #upkeep: Promise<unknown> | undefined;
@@ -122,7 +126,7 @@ export class LiveSession {
     this.#index = index;
     const over = (err: unknown) => {
       if (this.#stopping.signal.aborted) return;
-      report('warn', 'this node joins the others anew', { err });
+      report('warn', 'the bucket session has ended; opening a new one', { err });
       this.#stopping.abort();
       onOver();
     };
@@ -130,34 +134,34 @@ export class LiveSession {
     const catalog = new Catalog({
       ...{ memory, index, usage, indexedTo: revision < 0 ? undefined : { segment: revision, offset: 0 } },
       saveChangesMin: limits.tableSaveChangesMin,
-      // What the log says is in the bucket, and in the metadata, before anybody follows it.
-      log: { end: () => ({ segment: this.#order.applied, offset: 0 }), makeDurable: async () => {} },
+      // Commit log entries are durable in the bucket and the metadata before any node applies them.
+      log: { end: () => ({ segment: this.#commitLog.applied, offset: 0 }), makeDurable: async () => {} },
     });
     const onStored = (stored: Digest) => {
-      // Others may have deleted it again, if they do not wait for this node any more.
+      // With an expired lease, other nodes may have deleted the blob without this node's vote.
       if (this.#heartbeat.isValid) commits.announce(stored);
     };
-    const notesCommits = new CommitQueue();
-    const onNoted = (noted: Digest) => {
-      deps.onNoted(noted);
-      notesCommits.announce(noted);
+    const keyRecordCommits = new CommitQueue();
+    const onKeyRecord = (written: Digest) => {
+      deps.onKeyRecord(written);
+      keyRecordCommits.announce(written);
     };
-    this.#rows = new ObjectRows(catalog, { onStored, onNoted }, { objects: knownObjects, revision });
-    this.#order = new SharedOrder({
+    this.#rows = new ObjectRows(catalog, { onStored, onKeyRecord }, { objects: knownObjects, revision });
+    this.#commitLog = new CommitLog({
       ...{ kv, objects, clock, random, rows: this.#rows, session: id, onOver: over },
-      onEnded: (session) => void (deps.use && session !== id && inheritUse(deps.use, objects, session)),
-      onRemoval: (removal) => void removals.consent(removal),
-      onTrouble: (err) => report('warn', 'this node cannot follow the others at present', { err }),
+      onEnded: (session) => void (deps.use && session !== id && inheritLeases(deps.use, objects, session)),
+      onPrepared: (pending) => void twoPhaseDelete.vote(pending),
+      onTrouble: (err) => report('warn', "following the bucket's commit log failed; retrying", { err }),
     });
-    const reads = new OpenReads(() => this.#order.applied);
-    const changes = new OwnChanges({ kv, clock, random, session: id, onOver: over });
-    const progress = { applied: () => this.#order.applied, confirmedChange: () => changes.confirmed };
+    const reads = new OpenReads(() => this.#commitLog.applied);
+    const changes = new SessionChanges({ kv, clock, random, session: id, onOver: over });
+    const progress = { applied: () => this.#commitLog.applied, confirmedChange: () => changes.confirmed };
     this.#heartbeat = new Heartbeat(
       { kv, clock, session: id, reading: () => reads.oldest, ...progress, onOver: over },
       begunAt,
     );
     const fence = new GenerationFence({
-      ...{ kv, objects, clock, random, report, session: id, order: this.#order, heartbeat: this.#heartbeat },
+      ...{ kv, objects, clock, random, report, session: id, commitLog: this.#commitLog, heartbeat: this.#heartbeat },
       signal: this.#stopping.signal,
       commitsCount: () => this.#writer.count,
       compareObjects: () => this.#lost.check(),
@@ -166,35 +170,43 @@ export class LiveSession {
     this.fence = fence;
     const inline = new InlineObjects({ kv, objects, rows: this.#rows });
     this.#inline = inline;
-    const writer = new CommitWriter({ objects, inline, cache, order: this.#order, changes, clock, session: id });
+    const writer = new CommitWriter({
+      objects,
+      inline,
+      cache,
+      commitLog: this.#commitLog,
+      changes,
+      clock,
+      session: id,
+    });
     const isStoring = (hash: BlobHash) => this.store.isStoring(hash);
-    const removals = new Removals({
-      ...{ order: this.#order, changes, writer, session: id, isStoring, findHeld: deps.findHeld },
+    const twoPhaseDelete = new TwoPhaseDelete({
+      ...{ commitLog: this.#commitLog, changes, writer, session: id, isStoring, findHeld: deps.findHeld },
       findUsed: (blobs, seconds) => (deps.use === undefined ? blobs : deps.use.findUsed(blobs, seconds)),
     });
-    this.#garbage = new Garbage({ kv, objects, order: this.#order, fence });
+    this.#deadObjects = new DeadObjects({ kv, objects, commitLog: this.#commitLog, fence });
     this.deletions = new Deletions({
-      ...{ order: this.#order, rows: this.#rows, removals, garbage: this.#garbage },
-      ownObjectOf: (hash) => findOwnObject(cache, this.#rows, hash),
+      ...{ commitLog: this.#commitLog, rows: this.#rows, twoPhaseDelete, deadObjects: this.#deadObjects },
+      largeObjectOf: (hash) => findLargeObject(cache, this.#rows, hash),
     });
     this.store = new SessionStore({
-      ...{ session: id, objects, cache, temporary: deps.temporary, order: this.#order, rows: this.#rows },
+      ...{ session: id, objects, cache, temporary: deps.temporary, commitLog: this.#commitLog, rows: this.#rows },
       ...{
         heartbeat: this.#heartbeat,
         writer,
-        removals,
+        twoPhaseDelete,
         deletions: this.deletions,
         reads,
         commits,
-        garbage: this.#garbage,
+        deadObjects: this.#deadObjects,
         report,
       },
       fence,
       onLost: () => this.#onLost(),
       want: (hash) => deps.use?.want(hash),
     });
-    this.keyRecords = new SessionNotes({
-      ...{ order: this.#order, rows: this.#rows, store: this.store, writer, commits: notesCommits },
+    this.keyRecords = new SessionKeyRecords({
+      ...{ commitLog: this.#commitLog, rows: this.#rows, store: this.store, writer, commits: keyRecordCommits },
     });
     this.#scrubbed = { objects, rows: this.#rows, reads };
     this.#scrubber = new ObjectScrubber({
@@ -204,8 +216,8 @@ export class LiveSession {
     });
     this.#changes = changes;
     this.#writer = writer;
-    const found = { kv, objects, cache, order: this.#order, rows: this.#rows };
-    this.#leftovers = new Leftovers({ ...found, garbage: this.#garbage });
+    const found = { kv, objects, cache, commitLog: this.#commitLog, rows: this.#rows };
+    this.#orphans = new Orphans({ ...found, deadObjects: this.#deadObjects });
     this.#lost = new LostObjects({ ...found, writer, report });
     this.rebuilder = new Rebuilder({
       ...{ ...found, fence, changes, clock, session: id, heartbeat: this.#heartbeat, store: this.store },
@@ -216,7 +228,7 @@ export class LiveSession {
       kv,
       objects,
       inline,
-      order: this.#order,
+      commitLog: this.#commitLog,
       rows: this.#rows,
       reads,
       changes,
@@ -225,40 +237,40 @@ export class LiveSession {
     });
   }
 
-  /** Never rejects. */
+  /** Starts a scan for lost objects and waits a limited time for it. Never rejects. */
   async #onLost(): Promise<void> {
     const { clock, report } = this.#deps;
     const done = new AbortController();
     const checking = this.#lost
       .check()
-      .catch((err: unknown) => report('warn', 'lost objects were not searched', { err }));
+      .catch((err: unknown) => report('warn', 'the scan for lost objects failed', { err }));
     await Promise.race([checking, sleep(clock, limits.bucketLostWaitMilliseconds, done.signal)]);
     done.abort();
   }
 
-  /** Reads all blobs again. Tells all nodes since when they are known to be whole. */
+  /** Verifies all blobs, and publishes the scrub's start time to all nodes. */
   async scrub(options: ScrubOptions): Promise<Scrubbed> {
     const { kv, clock } = this.#deps;
     this.fence.refuseSuperseded();
     const began = clock.now();
     const scrubbed = await this.#scrubber.scrub(options);
     await this.#lost.check();
-    await this.#order.catchUp();
+    await this.#commitLog.catchUp();
     await kv.txn({ success: [{ kind: 'put', key: checkedKey, value: encodeNumber(began) }] });
     return scrubbed;
   }
 
   get checkedSince(): number {
-    return this.#order.checkedSince;
+    return this.#commitLog.checkedSince;
   }
 
-  /** What only the bucket has, or only the metadata. */
+  /** Lists the objects that only the bucket or only the metadata has. */
   takeInventory(): Promise<Inventory> {
     const { kv, objects } = this.#deps;
-    return takeInventory({ kv, objects, order: this.#order, rows: this.#rows });
+    return takeInventory({ kv, objects, commitLog: this.#commitLog, rows: this.#rows });
   }
 
-  /** Reads all blobs, and changes nothing. Returns the inventory. */
+  /** Verifies all blobs without changing anything. Returns the inventory. */
   async check({ onDamaged, ...options }: CheckOptions): Promise<Inventory> {
     const inventory = await this.takeInventory();
     const damaged = async (hash: BlobHash, _row: unknown, error: unknown) => {
@@ -274,9 +286,9 @@ export class LiveSession {
     return this.#rows.catalog.hasWhole(hash);
   }
 
-  /** Whether this node does what one of them has to do. */
-  get isFirst(): boolean {
-    return this.#order.isFirst;
+  /** See `CommitLog.isCoordinator`. */
+  get isCoordinator(): boolean {
+    return this.#commitLog.isCoordinator;
   }
 
   get bytes(): number {
@@ -287,16 +299,18 @@ export class LiveSession {
     return this.#rows.catalog.usage.damaged;
   }
 
-  /** See `Leftovers`. */
   get difference(): Difference {
-    return this.#order.difference;
+    return this.#commitLog.difference;
   }
 
   listDamaged(options: ListOptions): Promise<Digest[]> {
     return this.#rows.catalog.list({ ...options, damagedOnly: true });
   }
 
-  /** Resolves when the session answers questions. `onOver` is called once when it cannot go on; it must be closed all the same. */
+  /**
+   * Resolves when the session is ready. `onOver` is called once if it ends unexpectedly; the caller must still close
+   * it.
+   */
   static async open(deps: LiveSessionDeps, onOver: () => void): Promise<LiveSession> {
     const { kv, clock, random } = deps;
     const id = uniqueName(random).slice(0, 16);
@@ -312,7 +326,7 @@ export class LiveSession {
     if (!succeeded) {
       throw new CairnError(
         'failed_precondition',
-        'the metadata does not know the bucket any more: see `cairn rebuild`',
+        "the metadata no longer has the bucket's store id: see `cairn rebuild`",
       );
     }
     const session = new LiveSession(deps, id, begunAt, await startingRows(deps), onOver);
@@ -327,9 +341,9 @@ export class LiveSession {
 
   async #begin(): Promise<void> {
     this.#heartbeat.start();
-    await this.#order.load();
-    this.#deps.use?.begin(this.#order.servers.length > 0);
-    this.#order.follow();
+    await this.#commitLog.load();
+    this.#deps.use?.begin(this.#commitLog.servers.length > 0);
+    this.#commitLog.follow();
     await this.fence.open();
     await this.#changes.make({
       success: [
@@ -338,11 +352,11 @@ export class LiveSession {
         { kind: 'put', key: headKey, value: textKey(this.#id) },
       ],
     });
-    await this.#order.until(() => this.#order.ready.includes(this.#id));
+    await this.#commitLog.until(() => this.#commitLog.ready.includes(this.#id));
     this.#upkeep = Promise.all([this.#keepUp(), this.#deps.isGuest || this.fence.run()]);
   }
 
-  /** Does what has to be done now and then, one thing after the other. Never rejects. */
+  /** Runs the periodic maintenance tasks one at a time. Never rejects. */
   async #keepUp(): Promise<void> {
     const { clock, report, maintenanceIntervalMilliseconds } = this.#deps;
     const { signal } = this.#stopping;
@@ -362,22 +376,22 @@ export class LiveSession {
           while (!signal.aborted && this.fence.isTrusted && (await this.#packer.packSome()));
         },
         async () => {
-          if (endedCount < this.#order.endedCount) {
-            endedCount = this.#order.endedCount;
+          if (endedCount < this.#commitLog.endedCount) {
+            endedCount = this.#commitLog.endedCount;
             sweepAt = Math.min(sweepAt, clock.monotonic() + limits.bucketFirstOrphanScanMilliseconds);
           }
           if (!this.fence.isCurrent) return;
-          if (this.#lost.isBehind) await this.#lost.check();
+          if (this.#lost.isOutdated) await this.#lost.check();
           if (clock.monotonic() < sweepAt) return;
           sweepAt = clock.monotonic() + limits.bucketOrphanScanMilliseconds;
-          if (this.#order.isFirst) await this.#sweep();
+          if (this.#commitLog.isCoordinator) await this.#sweep();
         },
-        () => this.#garbage.clean(),
+        () => this.#deadObjects.clean(),
         () => this.#inline.save(),
       ];
       for (const task of tasks) {
         if (signal.aborted) return;
-        await task().catch((err: unknown) => report('warn', 'maintenance of the bucket has failed', { err }));
+        await task().catch((err: unknown) => report('warn', 'bucket maintenance failed', { err }));
       }
     }
   }
@@ -385,50 +399,53 @@ export class LiveSession {
   async #sweep(): Promise<void> {
     const inventory = await this.#lost.check();
     for (const name of inventory.inline) this.#inline.add(name);
-    await this.#leftovers.sweep(inventory);
+    await this.#orphans.sweep(inventory);
   }
 
-  /** Deletes at once what nobody needs any more, for a process that is about to end. Otherwise that is done now and then. */
+  /** Runs packing, orphan collection and the deletion of dead objects now, for a process that is about to exit. */
   async tidyUp(): Promise<void> {
     while (await this.#packer.packSome());
     await this.#sweep();
-    // Says that nothing older is read here any more. A message that is on its way already may be too old.
+    // Publish the read watermark. Twice, since a heartbeat that is already in flight may carry an old one.
     for (let i = 0; i < 2; i++) await this.#heartbeat.beat();
-    await this.#garbage.clean();
+    await this.#deadObjects.clean();
   }
 
-  /** Resolves when the bucket has no bytes any more of the blobs that were deleted before the call. For a session that is current. */
+  /** Resolves when the bucket holds no bytes of blobs deleted before the call. Requires a current session. */
   async purge(): Promise<void> {
     const { clock } = this.#deps;
-    await this.#order.catchUp();
+    await this.#commitLog.catchUp();
     const left = await this.#packer.purge();
     await this.#sweep();
-    const [revision, end] = [this.#order.applied, clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds];
-    while (!(await this.#garbage.isCleanUpTo(revision))) {
+    const [revision, end] = [
+      this.#commitLog.applied,
+      clock.monotonic() + limits.bucketPendingDeleteTimeoutMilliseconds,
+    ];
+    while (!(await this.#deadObjects.isCleanUpTo(revision))) {
       if (clock.monotonic() >= end) {
         throw new CairnError('unavailable', 'a server still reads objects with deleted blobs: run the purge again');
       }
       await this.#heartbeat.beat();
-      await this.#garbage.clean({ ofAll: true });
+      await this.#deadObjects.clean({ ofAll: true });
       await sleep(clock, limits.bucketBeatMilliseconds / 4);
     }
     if (left === 0) return;
-    const message = `${left} objects with deleted blobs have damaged ones, too: delete those or store them again, then repeat the purge`;
+    const message = `${left} objects with deleted blobs also contain damaged ones: delete those or store them again, then repeat the purge`;
     throw new CairnError('corrupt', message);
   }
 
   /** All calls must have ended. */
   async close(): Promise<void> {
-    const { isWhole, isOver } = this.#order;
+    const { isWhole, isOver } = this.#commitLog;
     this.#stopping.abort();
     await this.#markEnd();
-    if (!isOver) await this.#leaveUse();
+    if (!isOver) await this.#handOverLeases();
     await this.#heartbeat.close();
-    await this.#order.close();
+    await this.#commitLog.close();
     await this.#upkeep;
     await this.#lost.settled();
     if (isWhole) await this.#saveRows();
-    // Otherwise the others wait until they have heard nothing for long.
+    // Ends the session explicitly; if this fails, the other nodes wait for it to time out.
     await this.#changes.make({ success: endOfSession(this.#id) }).catch(() => {});
     await this.#index.close();
   }
@@ -436,34 +453,38 @@ export class LiveSession {
   async #saveRows(): Promise<void> {
     const { savedRows, report } = this.#deps;
     const objects = [...this.#rows.objects()];
-    const manifest = { revision: this.#order.applied, session: this.#id, change: this.#changes.next, objects };
+    const manifest = { revision: this.#commitLog.applied, session: this.#id, change: this.#changes.next, objects };
     await savedRows
       .save(this.#rows.catalog, manifest)
-      .catch((err: unknown) => report('warn', 'the next start of this node takes longer', { err }));
+      .catch((err: unknown) =>
+        report('warn', 'saving the index checkpoint failed; the next start will be slower', { err }),
+      );
   }
 
-  /** Tells by its name how much this session has changed, so that metadata which has forgotten the last changes is noticed. */
+  /**
+   * Writes an empty object whose name carries the final change count, to detect metadata that lost the last changes.
+   */
   async #markEnd(): Promise<void> {
     const { confirmed } = this.#changes;
     // Without commits there is nothing that could be lost.
     if (this.#writer.count === 0) return;
     const name = logName(this.#id, 'end', confirmed);
-    const { bytes } = encodeLogObject(name, { revision: this.#order.applied, replaces: [] }, []);
+    const { bytes } = encodeLogObject(name, { revision: this.#commitLog.applied, replaces: [] }, []);
     await this.#putLast(name, bytes, limits.bucketBeatMilliseconds);
   }
 
-  /** See `BlobUse`. */
-  async #leaveUse(): Promise<void> {
-    const left = this.#order.servers.length > 1 ? this.#deps.use?.leave() : undefined;
-    if (left !== undefined) await this.#putLast(leftUseName(this.#id), left, limits.bucketLeaseMilliseconds);
+  /** Hands this node's leases to the other nodes; see `BlobUse`. */
+  async #handOverLeases(): Promise<void> {
+    const left = this.#commitLog.servers.length > 1 ? this.#deps.use?.leave() : undefined;
+    if (left !== undefined) await this.#putLast(leaseHandOverName(this.#id), left, limits.bucketLeaseMilliseconds);
   }
 
-  /** Does not hold up the end of the process for longer than that. */
+  /** Best effort, with a timeout so that it cannot delay shutdown. */
   async #putLast(name: string, bytes: Uint8Array, milliseconds: number): Promise<void> {
     const { objects, clock } = this.#deps;
-    const patience = new AbortController();
-    const stop = clock.after(milliseconds, () => patience.abort());
-    await objects.put(name, [bytes], { signal: patience.signal }).catch(() => {});
+    const timeout = new AbortController();
+    const stop = clock.after(milliseconds, () => timeout.abort());
+    await objects.put(name, [bytes], { signal: timeout.signal }).catch(() => {});
     stop();
   }
 }
@@ -472,7 +493,7 @@ function rowOf(state: SessionState, { nodeName: node, isGuest = false }: LiveSes
   return encodeSession({ state, node, isGuest });
 }
 
-/** What is known from before, or nothing. */
+/** Loads the checkpoint if there is a usable one; otherwise starts with an empty index. */
 async function startingRows({ kv, index, savedRows, indexMemoryBytes, random }: LiveSessionDeps): Promise<KnownRows> {
   const known = await savedRows.take(kv);
   if (known !== undefined) return known;

@@ -1,4 +1,4 @@
-// Opens the blobs of a bucket on this node, with a directory of its own that holds nothing which could be lost.
+// Opens a `BucketStore` with a local directory that holds only disposable data.
 
 import { join } from 'node:path';
 import type { FileSystem } from '../../lib/log/file-system.js';
@@ -12,13 +12,15 @@ export interface BucketStoreOptions extends Omit<BucketStoreDeps, 'cache' | 'tem
   readonly fs: FileSystem;
   /** No other process may use it. */
   readonly directory: string;
-  /** The most that objects may take up on this disk. */
+  /** The maximum size of the read cache. */
   readonly cacheBytesMax: number;
-  /** As in `StoreIdParts`. */
+  /** See `StoreIdDeps`. */
   readonly takesBucket?: boolean | undefined;
 }
 
-/** Closing the store closes `objects`, and leaves the metadata open. `failed_precondition` when the two do not belong together. */
+/**
+ * Closing the store closes `objects` but not the metadata. Fails with `failed_precondition` if the two do not match.
+ */
 export async function openBucketStore(options: BucketStoreOptions): Promise<BucketStore> {
   const { objects, fs, directory, cacheBytesMax, random } = options;
   await ensureStoreId(options);

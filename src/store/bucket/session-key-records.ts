@@ -1,5 +1,5 @@
-// The notes of a bucket during one session. A note is a record in an object of the log, as a small blob is, and the order of the log says
-// which one under a key was written last.
+// The key records of a bucket during one session. Each is stored in a log object like a small blob. For each key, the
+// last write in commit order wins.
 
 import { allDone } from '../../base/async/all-done.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -14,25 +14,25 @@ import { limits } from '../../base/limits.js';
 import { RecentNotes } from '../cas/key-records/recent-key-records.js';
 import { noteRecord } from '../cas/rows/blob-records.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
-import type { SharedOrder } from './log/commit-log.js';
+import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
 import type { ObjectRows } from './log/object-rows.js';
 import type { SessionStore } from './session-store.js';
 
-export interface SessionNotesDeps {
-  readonly order: Pick<SharedOrder, 'catchUp'>;
+export interface SessionKeyRecordsDeps {
+  readonly commitLog: Pick<CommitLog, 'catchUp'>;
   readonly rows: ObjectRows;
-  readonly store: Pick<SessionStore, 'openNote' | 'catchUp'>;
+  readonly store: Pick<SessionStore, 'openKeyRecord' | 'catchUp'>;
   readonly writer: Pick<CommitWriter, 'append' | 'waitForRoom'>;
-  /** Is told of every note that appears, and has writers of one key wait for each other. */
+  /** Announces every applied key record, and serializes the writers of a key. */
   readonly commits: CommitQueue;
 }
 
-export class SessionNotes implements KeyRecordStore {
-  readonly #deps: SessionNotesDeps;
+export class SessionKeyRecords implements KeyRecordStore {
+  readonly #deps: SessionKeyRecordsDeps;
   readonly #recent = new RecentNotes();
 
-  constructor(deps: SessionNotesDeps) {
+  constructor(deps: SessionKeyRecordsDeps) {
     this.#deps = deps;
   }
 
@@ -42,16 +42,16 @@ export class SessionNotes implements KeyRecordStore {
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const { store, rows } = this.#deps;
-    const isThere = (key: BlobHash) => {
+    const isPresent = (key: BlobHash) => {
       const row = rows.catalog.find(key);
       return row?.note === true && !row.damaged;
     };
-    if (!keys.every(isThere)) await store.catchUp();
+    if (!keys.every(isPresent)) await store.catchUp();
     const keyRecords: (Uint8Array | undefined)[] = [];
     const countMax = limits.bucketKeyRecordsConcurrencyMax;
     for (let at = 0; at < keys.length; at += countMax) {
-      const some = keys.slice(at, at + countMax).map((key) => (isThere(key) ? this.#readOne(key) : undefined));
-      keyRecords.push(...(await Promise.all(some)));
+      const batch = keys.slice(at, at + countMax).map((key) => (isPresent(key) ? this.#readOne(key) : undefined));
+      keyRecords.push(...(await Promise.all(batch)));
     }
     return keyRecords;
   }
@@ -62,13 +62,13 @@ export class SessionNotes implements KeyRecordStore {
     const known = this.#recent.get(key, row);
     if (known !== undefined) return known;
     try {
-      const handle = await store.openNote(key);
+      const handle = await store.openKeyRecord(key);
       if (handle === undefined) return undefined;
       const bytes = await handle.read({ start: 0, end: handle.digest.size }).finally(() => handle.close());
       if (rows.isAt(key, row)) this.#recent.set(key, row, bytes);
       return bytes;
     } catch (error) {
-      // It counts as missing from now on.
+      // The damaged record counts as missing from now on.
       if (errorCode(error) !== 'corrupt') throw error;
       return undefined;
     }
@@ -77,9 +77,9 @@ export class SessionNotes implements KeyRecordStore {
   async write(keyRecords: readonly KeyRecord[]): Promise<void> {
     const { writer, commits } = this.#deps;
     const append = async ({ key, bytes }: KeyRecord) => {
-      assert(bytes.length <= limits.keyRecordBytesMax, 'a note is short');
+      assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
       await writer.waitForRoom();
-      const entry = { kind: 'note', hash: key, size: bytes.length, collectable: undefined } as const;
+      const entry = { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined } as const;
       await writer.append({ entry, record: noteRecord(key, bytes) });
     };
     await allDone(
@@ -102,8 +102,8 @@ export class SessionNotes implements KeyRecordStore {
   }
 
   async list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]> {
-    const { order, rows } = this.#deps;
-    await order.catchUp();
+    const { commitLog, rows } = this.#deps;
+    await commitLog.catchUp();
     const listed = await rows.catalog.list({ after, limit, notesOnly: true });
     const bytes = await this.read(listed.map(({ hash }) => hash));
     return listed.map(({ hash }, at) => ({ key: hash, bytes: bytes[at] }));

@@ -1,6 +1,6 @@
-// The blobs of a bucket during one session of this node: from when it joins the others until it leaves them, or they take it for dead.
-// "It is there" is answered from memory, as long as the others still wait for this node's consent before they delete anything. "It is
-// not there" is answered when this node knows everything that was answered before the question, on any node.
+// The blobs of a bucket during one session of this node. Reads are linearizable. A hit is served from the local index
+// while the session's lease is valid, because no node deletes a blob without this node's vote. A miss is reported only
+// after catching up with the commit log.
 
 import type {
   BlobHandle,
@@ -36,34 +36,34 @@ import type { StoreReport } from '../cas/store-report.js';
 import type { CommitQueue } from '../cas/writes/commit-queue.js';
 import { dropSpooled, type Spooled } from '../cas/writes/spool.js';
 import { type Committer, writeSource } from '../cas/writes/write-source.js';
-import { BucketHandle, findOwnObject, isLoss, openPlace } from './blob-reader.js';
+import { BucketHandle, findLargeObject, isLoss, openAtRow } from './blob-reader.js';
 import type { ObjectCache } from './cache/object-cache.js';
-import type { Garbage } from './delete/dead-objects.js';
+import type { DeadObjects } from './delete/dead-objects.js';
 import type { Deletions } from './delete/deletions.js';
-import type { Removals } from './delete/two-phase-delete.js';
-import { ownObjectName, ownObjectRecord } from './format/large-object.js';
+import type { TwoPhaseDelete } from './delete/two-phase-delete.js';
+import { largeObjectName, largeObjectRecord } from './format/large-object.js';
 import type { LogItem } from './format/log-object.js';
-import type { SharedOrder } from './log/commit-log.js';
+import type { CommitLog } from './log/commit-log.js';
 import type { CommitWriter } from './log/commit-writer.js';
 import type { GenerationFence } from './log/generation-fence.js';
 import type { Heartbeat } from './log/heartbeat.js';
 import type { ObjectRows } from './log/object-rows.js';
 import type { OpenReads } from './log/open-reads.js';
-import type { Concerned } from './log/pending-deletes.js';
+import type { Access } from './log/pending-deletes.js';
 
 export interface SessionStoreDeps {
   readonly session: string;
   readonly objects: ObjectStore;
   readonly cache: ObjectCache;
   readonly temporary: TemporaryFiles;
-  readonly order: SharedOrder;
+  readonly commitLog: CommitLog;
   readonly rows: ObjectRows;
   readonly heartbeat: Heartbeat;
   readonly writer: CommitWriter;
-  readonly removals: Removals;
+  readonly twoPhaseDelete: TwoPhaseDelete;
   readonly deletions: Deletions;
   readonly reads: OpenReads;
-  readonly garbage: Garbage;
+  readonly deadObjects: DeadObjects;
   readonly commits: CommitQueue;
   readonly fence: Pick<GenerationFence, 'isSuperseded' | 'refuseSuperseded'>;
   /** Called when an object is found missing. Never rejects. */
@@ -96,11 +96,11 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     refuseMoreReplicas(1, options);
     const { rows, heartbeat, fence } = this.#deps;
-    const concerned: Concerned = options.intent ? 'others' : 'readers';
-    if (concerned === 'others') fence.refuseSuperseded();
-    if (!heartbeat.isValid && concerned === 'readers') await heartbeat.tryToRenew();
+    const access: Access = options.intent ? 'rely' : 'read';
+    if (access === 'rely') fence.refuseSuperseded();
+    if (!heartbeat.isValid && access === 'read') await heartbeat.tryToRenew();
     for (let isCaughtUp = false; ; ) {
-      const waiting = this.#untilReleased(hashes, concerned);
+      const waiting = this.#untilReleased(hashes, access);
       if (waiting !== undefined) {
         await waiting;
         continue;
@@ -108,43 +108,44 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       const stats = await rows.catalog.stat(hashes, options);
       for (let i = 0; i < stats.length; i++) if (!stats[i] && isEmptyBlob(hashes[i]!)) stats[i] = { size: 0 };
       if (isCaughtUp || !stats.includes(undefined)) {
-        // Like `open`, a reader is told of known blobs also while the metadata is away.
-        if (heartbeat.isValid || concerned === 'readers' || (isCaughtUp && heartbeat.isMetadataFull)) return stats;
+        // Like `open`, a plain read reports known blobs even while the metadata is unreachable.
+        if (heartbeat.isValid || access === 'read' || (isCaughtUp && heartbeat.isMetadataFull)) return stats;
       }
       await this.catchUp();
       isCaughtUp = true;
     }
   }
 
-  /** Like `SharedOrder.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
+  /** Like `CommitLog.catchUp`, but fails fast once the metadata has been unreachable for as long as a lease lasts. */
   async catchUp(): Promise<void> {
-    const { order, heartbeat } = this.#deps;
+    const { commitLog, heartbeat } = this.#deps;
     if (!heartbeat.isValid && !(await heartbeat.tryToRenew()) && !heartbeat.isMetadataFull) {
       throw new CairnError('unavailable', 'this node cannot reach the metadata');
     }
-    await order.catchUp();
+    await commitLog.catchUp();
   }
 
-  /** Undefined when no removal holds the blobs back. Then the look at their rows must follow in the same step. */
-  #untilReleased(hashes: readonly BlobHash[], from: Concerned): Promise<void> | undefined {
-    const { order, removals } = this.#deps;
-    return order.leaving.holding(hashes, from).length === 0 ? undefined : removals.awaitRelease(hashes, from);
+  /** Undefined if no pending delete blocks the blobs. The caller must then read their rows without yielding. */
+  #untilReleased(hashes: readonly BlobHash[], from: Access): Promise<void> | undefined {
+    const { commitLog, twoPhaseDelete } = this.#deps;
+    return commitLog.pendingDeletes.blocking(hashes, from).length === 0
+      ? undefined
+      : twoPhaseDelete.awaitRelease(hashes, from);
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
     return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : this.#open(hash, undefined);
   }
 
-  /** What lies under the key of a note. */
-  openNote(key: BlobHash): Promise<BlobHandle | undefined> {
+  openKeyRecord(key: BlobHash): Promise<BlobHandle | undefined> {
     return this.#open(key, true);
   }
 
   async #open(hash: BlobHash, note: BlobRow['note']): Promise<BlobHandle | undefined> {
-    const { order, rows } = this.#deps;
+    const { commitLog, rows } = this.#deps;
     let suspect: BlobRow | undefined;
     for (let isCaughtUp = false; ; ) {
-      const waiting = this.#untilReleased([hash], 'readers');
+      const waiting = this.#untilReleased([hash], 'read');
       if (waiting !== undefined) {
         await waiting;
         continue;
@@ -160,8 +161,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         return await this.#openAt(hash, row);
       } catch (error) {
         if (!isLoss(error)) throw error;
-        // The blob may have moved, and the object be gone.
-        await order.catchUp();
+        // A pack may have moved the blob, and its old object may be deleted.
+        await commitLog.catchUp();
         if (!rows.isAt(hash, row)) continue;
         if (suspect !== undefined && rows.isAt(hash, suspect)) throw await this.damaged(hash, row, error);
         suspect = row;
@@ -172,11 +173,11 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   async #openAt(hash: BlobHash, row: BlobRow): Promise<BlobHandle> {
     const { cache, rows, reads } = this.#deps;
     const object = rows.object(row.segment);
-    if (object === undefined) throw new CairnError('corrupt', 'the object of a blob is not named any more');
+    if (object === undefined) throw new CairnError('corrupt', "the blob's object is no longer registered");
     const release = reads.begin();
     try {
-      const place = await openPlace(cache, object, hash, row);
-      return new BucketHandle({ place, cache, release, damaged: (error) => this.damaged(hash, row, error) });
+      const place = await openAtRow(cache, object, hash, row);
+      return new BucketHandle({ opened: place, cache, release, damaged: (error) => this.damaged(hash, row, error) });
     } catch (error) {
       release();
       if (isLoss(error)) cache.forget(object.name);
@@ -184,24 +185,26 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
   }
 
-  /** Has the copy count as missing, on all nodes. Returns the error for its reader. */
+  /** Marks the copy as damaged on all nodes. Returns the error to throw to the reader. */
   async damaged(hash: BlobHash, row: BlobRow, err: unknown): Promise<CairnError> {
-    const { rows, order, writer, fence, onLost, report } = this.#deps;
+    const { rows, commitLog, writer, fence, onLost, report } = this.#deps;
     const blob = formatHash(hash);
-    const isThere = () => rows.isAt(hash, row);
-    // If the others have taken this node for dead, they may have deleted what it reads.
-    await order.catchUp();
-    if (order.isOver || (isThere() && !(await order.isUpToDate(row.segment, isThere)))) {
-      return new CairnError('unavailable', `${blob} has to be opened anew`, { cause: err });
+    const isPresent = () => rows.isAt(hash, row);
+    // If this session has expired, other nodes may have deleted the object legitimately.
+    await commitLog.catchUp();
+    if (commitLog.isOver || (isPresent() && !(await commitLog.isUpToDate(row.segment, isPresent)))) {
+      return new CairnError('unavailable', `${blob} may have moved; open it again`, { cause: err });
     }
-    // The metadata that is current may have moved the blob.
+    // If this metadata is superseded, the current one may have moved the blob.
     fence.refuseSuperseded();
     const object = rows.object(row.segment);
-    if (isThere() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
+    if (isPresent() && !rows.catalog.find(hash)?.damaged && object !== undefined) {
       report('error', 'a blob is damaged: it counts as missing until its bytes are stored again', { blob, err });
       await writer
         .append({ entry: { kind: 'damaged', hash, object: object.name, offset: row.offset } })
-        .catch((err: unknown) => report('warn', 'a damaged blob may still be taken for a whole one', { blob, err }));
+        .catch((err: unknown) =>
+          report('warn', 'recording a damaged blob failed; it may still be reported as present', { blob, err }),
+        );
       if (errorCode(err) === 'not_found') await onLost();
     }
     return new CairnError('corrupt', `${blob} is damaged`, { cause: err });
@@ -234,9 +237,10 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   #whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void {
     const row = this.#deps.rows.catalog.find(hash);
     const stopWaiting = this.#deps.commits.whenStored(hash, callback);
-    const isThere = row !== undefined && !isHidden(row, { intent: 'keep' });
-    const mayBeTold = this.#deps.heartbeat.isValid && this.#deps.order.leaving.holding([hash], 'others').length === 0;
-    if (isThere && mayBeTold && !this.#deps.fence.isSuperseded) callback(toDigest(hash, row.size));
+    const isPresent = row !== undefined && !isHidden(row, { intent: 'keep' });
+    const mayAcknowledge =
+      this.#deps.heartbeat.isValid && this.#deps.commitLog.pendingDeletes.blocking([hash], 'rely').length === 0;
+    if (isPresent && mayAcknowledge && !this.#deps.fence.isSuperseded) callback(toDigest(hash, row.size));
     return stopWaiting;
   }
 
@@ -246,18 +250,18 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
       this.#deps.fence.refuseSuperseded();
       checkExpected(expect, digest);
       if (digest.size === 0) return result(emptyDigest, true);
-      const itemOf = () => this.#itemOf(spooled, collectable && this.#deps.rows.staysPart(digest.hash));
+      const itemOf = () => this.#itemOf(spooled, collectable && this.#deps.rows.staysCollectable(digest.hash));
       return result(digest, await this.#store(digest, collectable, itemOf));
     } finally {
       await dropSpooled(this.#deps.temporary, spooled);
     }
   }
 
-  /** Returns whether the blob was there before. */
+  /** Returns whether the blob already existed. */
   async #store(digest: Digest, collectable: true | undefined, itemOf: () => Promise<LogItem>): Promise<boolean> {
-    const { commits, rows, heartbeat, writer, cache, garbage, order } = this.#deps;
+    const { commits, rows, heartbeat, writer, cache, deadObjects, commitLog } = this.#deps;
     const { hash } = digest;
-    // After the last wait nothing happens until the blob counts as being stored.
+    // Nothing may yield between the last check here and `tryBegin`.
     for (;;) {
       const waiting = this.#untilFree(hash);
       if (waiting !== undefined) {
@@ -273,24 +277,26 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     commits.tryBegin(hash);
     try {
       const item = await itemOf();
-      // Looked for last, since another node may have stored it while this one sent its bytes.
-      const replaced = await findOwnObject(cache, rows, hash);
-      const wasThere = await writer.append(item);
-      if (replaced !== undefined) garbage.add([replaced], order.applied);
-      return wasThere;
+      // Looked up last, since another node may have stored the blob during the upload.
+      const replaced = await findLargeObject(cache, rows, hash);
+      const wasPresent = await writer.append(item);
+      if (replaced !== undefined) deadObjects.add([replaced], commitLog.applied);
+      return wasPresent;
     } finally {
       commits.end(hash);
     }
   }
 
-  /** Undefined when nothing else happens to the blob, and there is room for it. Then whatever is done with it must begin in the same step. */
+  /**
+   * Undefined if no delete or commit of the blob is in flight and the queue has space. The caller must then not yield.
+   */
   #untilFree(hash: BlobHash): Promise<void> | undefined {
     const { commits, writer } = this.#deps;
-    return this.#untilReleased([hash], 'others') ?? commits.settled(hash) ?? writer.waitForRoom();
+    return this.#untilReleased([hash], 'rely') ?? commits.settled(hash) ?? writer.waitForRoom();
   }
 
-  /** Appends what the item says of the blob, whatever was known of it. */
-  async takeIn(hash: BlobHash, item: LogItem): Promise<void> {
+  /** Appends the item even if the blob already exists. */
+  async importEntry(hash: BlobHash, item: LogItem): Promise<void> {
     const { commits, writer } = this.#deps;
     for (let waiting = this.#untilFree(hash); waiting !== undefined; waiting = this.#untilFree(hash)) await waiting;
     commits.tryBegin(hash);
@@ -318,7 +324,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     }
     assert(checksums.length === 4 * blockCount(size), 'every block has a checksum');
     const { session, objects } = this.#deps;
-    const object = ownObjectName(session, ++this.#lastObject, digest);
+    const object = largeObjectName(session, ++this.#lastObject, digest);
     await objects.putLarge(object, size, async function* (start, end) {
       for (let at = start; at < end; at += limits.readBytesMax) {
         const piece = new Uint8Array(Math.min(limits.readBytesMax, end - at));
@@ -326,7 +332,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
         yield piece;
       }
     });
-    return { entry: { kind: 'own', hash, size, collectable }, record: ownObjectRecord(digest, object, checksums) };
+    return { entry: { kind: 'large', hash, size, collectable }, record: largeObjectRecord(digest, object, checksums) };
   }
 
   delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
@@ -334,8 +340,8 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
   }
 
   async list(options: ListOptions): Promise<Digest[]> {
-    assert(options.limit > 0, 'a list has room for something');
-    await this.#deps.order.catchUp();
+    assert(options.limit > 0, 'the limit is positive');
+    await this.#deps.commitLog.catchUp();
     return this.#deps.rows.catalog.list(options);
   }
 
@@ -344,7 +350,7 @@ export class SessionStore implements Omit<BlobStore, 'close'> {
     return { blobs, bytes };
   }
 
-  /** Whether this node is storing the blob just now. */
+  /** Whether this node is storing the blob right now. */
   isStoring(hash: BlobHash): boolean {
     return this.#deps.commits.settled(hash) !== undefined;
   }

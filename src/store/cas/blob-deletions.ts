@@ -1,4 +1,4 @@
-// Deletes blobs and notes: first a row is hidden, then its tombstone is written.
+// Deletes blobs and key records in two steps: it hides the row, then appends a tombstone to the log.
 
 import { allDone } from '../../base/async/all-done.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -22,13 +22,13 @@ export class BlobDeletions {
   readonly #commits: CommitQueue;
   readonly #deletes = new CommitQueue();
 
-  /** `commits` are those of the same blobs and notes. */
+  /** `commits` is the queue that writers of the same blobs and key records use. */
   constructor(deps: BlobDeletionsDeps, commits: CommitQueue) {
     this.#deps = deps;
     this.#commits = commits;
   }
 
-  /** Answers for each whether it was there, and was not spared. */
+  /** Returns for each hash whether it existed and was deleted. */
   delete(hashes: readonly BlobHash[], spared: Spared): Promise<boolean[]> {
     return allDone<boolean[]>(hashes.map((hash) => this.#delete(hash, spared)));
   }
@@ -42,14 +42,15 @@ export class BlobDeletions {
       return row === undefined || spares(row);
     };
     let deleted = false;
-    // If another delete of the blob is under way, `run` waits for it, so that the answer is not given before the blob is gone for good.
+    // `run` waits for a concurrent delete of the blob, so that this call does not return before the tombstone is
+    // durable.
     await this.#deletes.run(hash, isAbsent, async () => {
       deleted = await this.#deletePresent(hash, isAbsent, isHeld);
     });
     return deleted;
   }
 
-  /** Returns false if there is nothing to delete any more: the blob is gone, or not one of those to be deleted by now. */
+  /** Returns false if the blob has meanwhile been deleted or has become exempt. */
   async #deletePresent(hash: BlobHash, isAbsent: () => boolean, isHeld: Spared['isHeld']): Promise<boolean> {
     const { catalog, files, reserve } = this.#deps;
     let row: BlobRow;
@@ -59,13 +60,12 @@ export class BlobDeletions {
       if (isAbsent()) return false;
       row = catalog.find(hash)!;
       if (row.large) name = await fileOf(this.#deps, hash, row);
-      // Meanwhile compaction may have moved the blob, or an upload may have
-      // replaced a damaged copy. Then its file must be looked up again.
+      // Repeat if compaction has moved the blob meanwhile, or an upload has replaced a damaged copy.
     } while (!isSameRow(catalog.find(hash), row) || this.#commits.settled(hash) !== undefined);
-    // Hiding the blob and queueing its tombstone must be one step. Otherwise the blob could be
-    // stored again in between, and the tombstone would follow the new record and delete it.
+    // Hide the blob and queue its tombstone without yielding. Otherwise a new record could come between, and the
+    // tombstone would delete it.
     catalog.condemn(hash, row);
-    // Asked now that nobody can find the blob any more, so that the answer stays right.
+    // Checked after hiding the blob, so that no new hold can be taken on it.
     if (isHeld?.(hash)) {
       catalog.restore(hash);
       return false;
@@ -89,10 +89,7 @@ export class BlobDeletions {
     return true;
   }
 
-  /**
-   * Writes the tombstone of a blob that has just been hidden. A second attempt comes later:
-   * if the blob was stored again by then, there must be no tombstone after its new record.
-   */
+  /** Appends the tombstone of a hidden blob. A retry must not append it if the blob has been stored again since. */
   async #appendTombstone(hash: BlobHash, isFirst: boolean): Promise<void> {
     const { log, catalog } = this.#deps;
     if (!isFirst) {
@@ -108,7 +105,7 @@ export class BlobDeletions {
     });
   }
 
-  /** Waits until no commit of the blob is under way. A tombstone behind its record would delete what was just stored. */
+  /** Waits until no commit of the blob is in flight. A tombstone after its record would delete what was just stored. */
   async #settle(hash: BlobHash): Promise<void> {
     for (let other = this.#commits.settled(hash); other !== undefined; other = this.#commits.settled(hash)) await other;
   }

@@ -1,13 +1,11 @@
-// Frees the space of dead records. When too much of a sealed segment is dead, its live records are appended to the
-// log again, the rows are pointed at the copies, and the segment is removed. These records are live:
+// Log compaction: reclaims the space of dead records. When enough of a sealed segment is dead, the compactor appends
+// its live records to the log, updates their rows, and removes the segment. These records are live:
 //   - a blob record that a row points to;
-//   - a tombstone, as long as an older segment may hold a record of its blob. So it is dropped if its own segment is the
-//     oldest, or if the blob has been stored again. To keep tombstones from piling up, the oldest segment is also compacted
-//     when they have reached a quarter of the bytes of all live blob records;
-//   - a quarantine, as long as the blob's row points to the copy that it names.
-// Whether a record is live is decided in the same step that queues its copy, so no other change of the blob can come between.
-// Damaged blobs are not moved, and their segments stay: if such a blob is being stored again, the copy could follow the new
-// record in the log, and would then replace it.
+//   - a tombstone, while an older segment may hold a record of its blob. It is dropped from the oldest segment, or once
+//     the blob is stored again. So that tombstones do not pile up, they also trigger compaction of the oldest segment;
+//   - a quarantine record, while the blob's row points to the copy that it marks.
+// Checking liveness and queueing the copy do not yield, so no other change to the blob can come between. Damaged blobs
+// are not moved, and their segments stay: the copy could follow a concurrent repair in the log and replace it.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type BlobHash, formatHash } from '../../base/digest.js';
@@ -34,11 +32,11 @@ import {
 import type { Catalog } from './rows/catalog.js';
 import type { CommitQueue } from './writes/commit-queue.js';
 
-/** A segment is worth compacting when more than this part of it is dead. */
+/** A segment is worth compacting when more than this fraction of it is dead. */
 const deadPartMin = 0.5;
-/** Copies may take at most this part of the free space, since other writes need some, too. */
+/** Copies may use at most this fraction of the free space, which leaves some for other writes. */
 const copiedRoomPartMax = 0.75;
-/** The oldest segment is compacted for the sake of its tombstones when all tombstones exceed this part of the live blob records. */
+/** The oldest segment is compacted when tombstones exceed this fraction of the bytes of live blob records. */
 const tombstonePartMax = 0.25;
 
 export interface CompactorDeps {
@@ -47,13 +45,13 @@ export interface CompactorDeps {
   readonly commits: CommitQueue;
   readonly reserve: DiskReserve;
   readonly quota?: Quota | undefined;
-  /** What compacting a segment must free where room is scarce and the segment need not be half dead. */
+  /** The minimum gain that justifies compacting a segment when space is scarce. */
   readonly gainBytesMin: number;
 }
 
 export class Compactor {
   readonly #deps: CompactorDeps;
-  /** Segments that cannot be read, or that hold live records beside damage. They are left alone until the next start. */
+  /** Segments that are unreadable or have live records beside damage. Skipped until the next start. */
   readonly #damaged = new Set<number>();
   #looked = 0;
   #stopped = false;
@@ -62,23 +60,26 @@ export class Compactor {
     this.#deps = deps;
   }
 
-  /** Lets the record under way finish and begins no other. */
+  /** Finishes the current record and starts no other. */
   stop(): void {
     this.#stopped = true;
   }
 
-  /** The most bytes that compacting one segment usually copies. It is worth keeping that much space free. */
+  /** The usual maximum of bytes that compacting one segment copies. That much space should stay free. */
   get copiedBytes(): number {
     const largest = Math.max(0, ...this.#deps.log.segments().map(({ bytes }) => bytes));
     return Math.ceil(deadPartMin * largest);
   }
 
-  /** Whether somebody may be waiting for the room of dead records. */
+  /** Whether writers may be waiting for compaction to free space. */
   async isRoomScarce(): Promise<boolean> {
     return this.#deps.quota?.isCrowded === true || (await this.#deps.reserve.room()).isScarce;
   }
 
-  /** Compacts the segment with the largest dead part, if it is worth it and the disk has room for the copies. Returns its id. */
+  /**
+   * Compacts the segment with the largest dead fraction, if that is worthwhile and the copies fit on disk. Returns its
+   * id.
+   */
   async compactOne(): Promise<number | undefined> {
     const { log, catalog, reserve } = this.#deps;
     if (this.#stopped) return undefined;
@@ -99,7 +100,7 @@ export class Compactor {
     const dead = (segment: SegmentInfo) => 1 - live(segment) / segment.bytes;
     const possible = segments.filter((segment) => !this.#damaged.has(segment.id) && live(segment) <= liveBytesMax);
     const sealed = possible.filter(({ sealed }) => sealed);
-    // When room is scarce, small gains count as well, and the segment in use may be compacted, too.
+    // When space is scarce, small gains count too, and the active segment is a candidate.
     const worthwhile = isRoomScarce
       ? possible.filter((segment) => segment.bytes - segmentHeaderAreaBytes - live(segment) >= gainBytesMin)
       : sealed;
@@ -137,7 +138,7 @@ export class Compactor {
     if (this.#stopped || this.#damaged.has(segment)) return false;
     // In `memory` durability the copies may not have reached the disk yet.
     await catalog.makeDurable();
-    // Records of blobs whose delete was under way were skipped. If such a delete fails, the blob's row points into this segment again.
+    // Records with a delete in flight were skipped. If that delete fails, the row points into this segment again.
     if (catalog.hasRowsIn(segment)) return false;
     await log.remove(segment);
     catalog.usage.forget(segment);
@@ -160,7 +161,7 @@ export class Compactor {
     const { hash } = blob.digest;
     if (!this.#pointsTo(hash, record.place)) return;
     const copy = await this.#readCopy(record, blob);
-    // A note may just be getting other bytes. The copy of the old ones must not follow them in the log.
+    // A key record may be being overwritten. The copy of its old value must not follow the new one in the log.
     for (let other = commits.settled(hash); blob.note && other !== undefined; other = commits.settled(hash))
       await other;
     if (!this.#pointsTo(hash, record.place)) return;
@@ -204,7 +205,7 @@ export class Compactor {
 
   async #moveTombstone(record: ScannedRecord, hash: BlobHash, appends: AppendWindow): Promise<void> {
     const { log, catalog, commits } = this.#deps;
-    // If the blob is just being stored, a tombstone that follows its record in the log would delete it.
+    // A tombstone appended after the record of a concurrent commit would delete that blob.
     for (let settled = commits.settled(hash); settled !== undefined; settled = commits.settled(hash)) await settled;
     if (catalog.has(hash) || log.segments()[0]?.id === record.place.segment) return;
     appends.add(
@@ -213,12 +214,12 @@ export class Compactor {
   }
 }
 
-/** Appends under way, bounded in number. */
+/** A bounded window of appends in flight. */
 class AppendWindow {
   #pending: Promise<void>[] = [];
 
   add(append: Promise<void>): void {
-    // Marked as handled: `room` or `settle` reports the failure.
+    // Marked as handled: `waitForSpace` or `settle` reports the failure.
     append.catch(() => {});
     this.#pending.push(append);
   }
@@ -227,7 +228,7 @@ class AppendWindow {
     if (this.#pending.length >= limits.compactionAppendsMax) await this.settle();
   }
 
-  /** Resolves when all are durable, or fails as the first that failed. */
+  /** Resolves when all appends are durable, or rejects with the first error. */
   async settle(): Promise<void> {
     const pending = this.#pending;
     this.#pending = [];

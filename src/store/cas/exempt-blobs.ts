@@ -1,4 +1,4 @@
-// What a deletion leaves alone.
+// The rows that a deletion must skip.
 
 import type { DeleteOptions } from '../../base/blob-store.js';
 import type { BlobRow } from './rows/blob-table.js';

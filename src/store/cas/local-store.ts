@@ -1,6 +1,6 @@
-// The blob store on this machine's disk. The log decides which blobs there are; the catalog answers from memory what the
-// log says. A write is spooled, then committed. After a failed sync nobody knows what the disk holds, so the store takes no
-// more writes. Reads go on. Notes have rows like blobs, and are none to anybody who asks for a blob.
+// The blob store on the local disk. The log is the source of truth, and the catalog indexes it. A write is spooled,
+// then committed. After a failed sync the disk's contents are unknown, so the store refuses writes but keeps serving
+// reads. Key records share the catalog with blobs, but are invisible to blob operations.
 
 import type {
   BlobHandle,
@@ -44,9 +44,9 @@ export interface LocalStoreDeps extends BlobCommitsDeps, BlobDeletionsDeps {
   readonly directory: string;
   readonly logDirectory: string;
   readonly report: StoreReport;
-  /** Does now what runs in the background now and then. */
+  /** Runs a round of background maintenance now. */
   readonly keepUp: () => Promise<void>;
-  /** Stops what runs in the background and releases what the store holds, after the last write. */
+  /** Stops background work and releases the store's resources, after the last write. */
   readonly shutDown: () => Promise<void>;
 }
 
@@ -99,7 +99,7 @@ export class LocalStore implements BlobStore {
     });
   }
 
-  /** Whoever moves a blob has to wait for its commit, and the other way round. */
+  /** Serializes commits of a blob with its compaction. */
   get commits(): CommitQueue {
     return this.#commits.queue;
   }
@@ -183,7 +183,7 @@ export class LocalStore implements BlobStore {
     return this.#checkFreeSpace(bytes, () => writeSource(this.#committer, this.#deps.files.temporary, source, options));
   }
 
-  /** If the disk was full, first finds out whether it has room again; a store of limited size lets other blobs go. */
+  /** Before the write, checks whether a full disk has free space again, or evicts blobs to stay within the quota. */
   #checkFreeSpace<T>(bytes: number, write: () => Promise<T>): Promise<T> {
     const { reserve, quota } = this.#deps;
     const making = reserve.isFull ? reserve.refill() : quota?.makeSpace(bytes);
@@ -207,7 +207,7 @@ export class LocalStore implements BlobStore {
     return this.#delete(hashes, { spares, isHeld });
   }
 
-  /** Deletes those of the blobs that are kept for their own sake, and that the quota can do without. */
+  /** Deletes those of the blobs that are standalone and that the quota does not protect. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]> {
     const spares = ({ note, collectable }: BlobRow) => note === true || collectable === true;
     return this.#delete(hashes, { spares, isHeld: (hash) => this.#deps.quota?.isWanted(hash) === true });
@@ -221,7 +221,7 @@ export class LocalStore implements BlobStore {
 
   async list(options: ListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    assert(options.limit > 0, 'a list has room for something');
+    assert(options.limit > 0, 'the limit is positive');
     return this.#deps.catalog.list(options);
   }
 
@@ -242,7 +242,7 @@ export class LocalStore implements BlobStore {
     return this.#deps.catalog.list({ ...options, damagedOnly: true });
   }
 
-  /** Reads all of a blob and checks it against its hash. Leaves the open files alone that are kept for readers. */
+  /** Reads a whole blob and verifies its hash. Bypasses the open-file cache. */
   verify(hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
     const { openFiles } = this.#deps;
     const apart: BlobPlaces['openFiles'] = {
@@ -252,34 +252,34 @@ export class LocalStore implements BlobStore {
     return verifyBlob({ ...this.#places, openFiles: apart }, hash, onRead);
   }
 
-  /** Bytes of all blobs and notes. */
+  /** The total size of all blobs and key records. */
   get liveBytes(): number {
     const { bytes, keyRecordBytes } = this.#deps.catalog.usage;
     return bytes + keyRecordBytes;
   }
 
-  /** Whether the blob is there at this moment, damaged or not. */
+  /** Whether the blob exists, damaged or not. */
   has(hash: BlobHash): boolean {
     return isEmptyBlob(hash) || unlessNote(this.#deps.catalog.find(hash)) !== undefined;
   }
 
-  /** What the log takes up beside them. */
+  /** The bytes of the log that no row points to. */
   deadBytes(): number {
     const { log, catalog } = this.#deps;
     return log.segments().reduce((sum, { id, bytes }) => sum + bytes - catalog.usage.blobBytes(id), 0);
   }
 
-  /** Gives back the space of what was deleted, where that is worth it. */
+  /** Reclaims the space of deleted blobs, where that is worthwhile. */
   compact(): Promise<void> {
     return this.#deps.keepUp();
   }
 
-  /** Gives up the disk reserve, for writes that cannot wait. */
+  /** Releases the disk reserve for writes that cannot wait. */
   makeSpace(): Promise<void> {
     return this.#deps.reserve.lend();
   }
 
-  /** Changes whenever a blob is hidden by a delete, or found damaged. While it stays the same, all blobs that were there still are. */
+  /** Increases whenever a blob is deleted or found damaged. While it is unchanged, no blob has disappeared. */
   get deletedCount(): number {
     return this.#deps.catalog.deletedCount;
   }

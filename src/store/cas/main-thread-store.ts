@@ -1,6 +1,6 @@
-// What the thread that owns a store does for other threads. They read its table and files themselves; the owner
-// answers what they cannot find out, and commits the blobs that they have hashed and spooled. The calls can be sent
-// as messages. The owner does not hash blobs again, so its callers must have checked them against their digests.
+// The calls from worker threads to the main thread, which owns the store. Workers read its table and files directly.
+// The main thread resolves the lookups that they cannot, and commits the blobs that they have hashed and spooled. It
+// does not hash them again, so callers must have verified the digests. All calls can be sent as messages.
 
 import type {
   DeleteOptions,
@@ -18,7 +18,7 @@ import type { KeyRecord } from '../../base/key-record-store.js';
 import type { LogPosition } from '../../lib/log/record.js';
 import type { BlobRow, ShardBuffer, SharedTable } from './rows/blob-table.js';
 
-/** A change that the owner reports to the other threads as it happens. */
+/** A change that the main thread broadcasts to the workers. */
 export type SharedChange =
   | { readonly kind: 'moved'; readonly shard: number; readonly to: ShardBuffer }
   | { readonly kind: 'segment-removed'; readonly segment: number }
@@ -27,7 +27,7 @@ export type SharedChange =
   /** While the disk is full, nothing new is stored. */
   | { readonly kind: 'full'; readonly isFull: boolean };
 
-/** What a thread needs to read a store that another thread owns. */
+/** What a worker needs to read the store. */
 export interface SharedDeps {
   /** The store's data directory. */
   readonly directory: string;
@@ -36,7 +36,7 @@ export interface SharedDeps {
   readonly table: SharedTable;
   /** Whether the disk was full when the store was shared. */
   readonly isFull: boolean;
-  /** The thread begins the names of its temporary files with this. */
+  /** The prefix for the worker's temporary file names. */
   readonly temporaryPrefix: string;
 }
 
@@ -54,20 +54,20 @@ export interface MainThreadStore {
   /** For each blob, in order: its current row, or undefined if there is no such blob. */
   find(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]>;
   /**
-   * Commits a large blob. `path` is its temporary file, which need not be synced,
-   * and belongs to the owner from the call on. `checksums` is its checksum table.
+   * Commits a large blob. The main thread takes ownership of the temporary file at `path`, which need not be synced.
+   * `checksums` is its checksum table.
    */
   commitLarge(digest: Digest, path: string, checksums: Uint8Array, options?: CommitOptions): Promise<WriteResult>;
   /** Commits many blobs, whose bytes the caller has checked. */
   commitMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]>;
-  /** Resolves when the blob is stored, or at once if it already is. Undefined if the signal is raised first. */
+  /** Resolves when the blob is stored, immediately if it already is. Undefined if the signal aborts first. */
   stored(hash: BlobHash, signal: AbortSignal): Promise<Digest | undefined>;
-  /** Reports that the copy of a blob at this place is damaged, as `reason` says. Resolves when it no longer counts. */
+  /** Reports the copy at this location as damaged. Resolves when it is quarantined. */
   damaged(hash: BlobHash, copy: LogPosition, reason: string): Promise<void>;
   delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]>;
   list(options: ListOptions): Promise<Digest[]>;
   usage(): Promise<StoreUsage>;
-  /** Finds out whether a full disk has room again. If it has, all threads are told. */
+  /** Checks whether a full disk has free space again, and if so notifies all threads. */
   checkFreeSpace(): Promise<void>;
   /** As `KeyRecordStore.write` and `KeyRecordStore.written`. */
   writeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;

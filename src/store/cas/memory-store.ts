@@ -1,4 +1,4 @@
-// A `BlobStore` in memory: for tests, and as the plainest example of the interface.
+// A `BlobStore` in memory, for tests and as the simplest implementation of the interface.
 
 import { Interruptible, refuseWhenCanceled } from '../../base/async/interruptible.js';
 import type {
@@ -134,7 +134,7 @@ class MemoryHandle implements BlobHandle {
 
   async read({ start, end }: ByteRange): Promise<Uint8Array> {
     assert(!this.#closed, 'a closed handle is not read');
-    assert(start >= 0 && start <= end && end <= this.digest.size, `${start}–${end} lies inside the blob`);
+    assert(start >= 0 && start <= end && end <= this.digest.size, `${start}–${end} is inside the blob`);
     assert(end - start <= limits.readBytesMax, 'a read is at most readBytesMax long');
     return this.#held.bytes.slice(start, end);
   }
@@ -144,7 +144,7 @@ class MemoryHandle implements BlobHandle {
   }
 }
 
-/** Copies the bytes of a source. Fails as soon as there are more than expected, or the signal is raised. */
+/** Copies the bytes of a source. Fails as soon as there are more than expected, or the signal aborts. */
 async function collect(
   source: BlobSource,
   expect: ExpectedBlob | undefined,
@@ -164,7 +164,7 @@ async function collect(
       if (expect?.size !== undefined && size > expect.size) {
         throw new CairnError('digest_mismatch', `expected ${expect.size} bytes, got more`);
       }
-      // Not by `slice`, which shares memory when the piece is a `Buffer`.
+      // Not `slice`, which shares memory if the piece is a `Buffer`.
       pieces.push(new Uint8Array(piece));
     }
     return concatBytes(pieces);

@@ -1,5 +1,4 @@
-// A `BlobStore` that tells an observer about each operation on the store behind it. It knows no metrics library: whoever
-// composes the server turns reports into counters.
+// A `BlobStore` decorator that reports each operation to an observer. The server turns the reports into metrics.
 
 import type {
   BlobHandle,
@@ -23,18 +22,18 @@ import type { ByteRange } from '../../base/range.js';
 
 export interface StoreOperation {
   readonly name: 'stat' | 'open' | 'read' | 'write' | 'write_many' | 'delete' | 'list' | 'usage';
-  /** From the call to its answer, by the monotonic clock; a write's time includes waiting for its source. */
+  /** The latency by the monotonic clock. For a write it includes waiting for the source. */
   readonly milliseconds: number;
-  /** For many blobs written at once, the code of the first one that failed. */
+  /** For `write_many`, the code of the first blob that failed. */
   readonly outcome: ErrorCode | 'ok';
-  /** Bytes of blobs carried: what a read answered, the sizes of blobs written; 0 for everything else and on failure. */
+  /** The blob bytes read or written; 0 for other operations and on failure. */
   readonly bytes: number;
-  /** Blobs that somebody looked for, to read them or to know whether they are there. */
+  /** The hits and misses of lookups and reads. */
   readonly found: number;
   readonly missing: number;
 }
 
-/** What the answer to an operation tells of it. */
+/** The fields that depend on the operation's result. */
 type Outcome = Pick<StoreOperation, 'outcome' | 'bytes' | 'found' | 'missing'>;
 
 const nothing: Outcome = { outcome: 'ok', bytes: 0, found: 0, missing: 0 };
@@ -42,7 +41,7 @@ const nothing: Outcome = { outcome: 'ok', bytes: 0, found: 0, missing: 0 };
 export interface MeteredStoreDeps {
   readonly store: BlobStore;
   readonly clock: Clock;
-  /** Called once as each operation ends, before its caller learns of it. Must not throw. */
+  /** Called once per operation, before its caller gets the result. Must not throw. */
   readonly observe: (operation: StoreOperation) => void;
 }
 
@@ -101,7 +100,7 @@ export class MeteredStore extends ForwardingStore {
     return { digest: handle.digest, localPath: handle.localPath, read, close: () => handle.close() };
   }
 
-  /** Counts as a read if it was one. If not, the blob is opened next. */
+  /** Reports a read only on success. Otherwise the caller falls back to `open`, which is reported. */
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
     const { clock, observe } = this.#deps;
     const start = clock.monotonic();

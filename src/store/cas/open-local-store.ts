@@ -1,5 +1,5 @@
-// Opens a data directory as a `LocalStore`: takes its lock, recovers what it holds, and starts its
-// upkeep. Closing it brings the index up to date and saves the table, so that the next opening is fast.
+// Opens a data directory as a `LocalStore`: takes its lock, runs recovery, and starts background maintenance. Closing
+// it flushes the index and checkpoints the table, so that the next start is fast.
 
 import { join } from 'node:path';
 import { Listeners } from '../../base/async/listeners.js';
@@ -33,17 +33,17 @@ export interface LocalStoreOptions {
   readonly segmentBytesTarget: number;
   /** Memory for the rows of blobs; those that do not fit are looked up in the index. */
   readonly indexMemoryBytes: number;
-  /** Changes after which the table may be worth saving, so that an unclean stop costs little. */
+  /** The minimum number of changes between checkpoints of the table, which bound the replay after a crash. */
   readonly tableSaveChangesMin: number;
   /** Pause between rounds of index writing and compaction. */
   readonly maintenanceIntervalMilliseconds: number;
   readonly clock: Clock;
   readonly random: Random;
-  /** Called once, when the store takes no more writes because the disk failed to make something durable. */
+  /** Called once, when a failed sync makes the store refuse writes. */
   readonly onSyncFailure?: (() => void) | undefined;
-  /** Called when the disk becomes full, so that nothing new is stored, and when it has room again. */
+  /** Called when the disk becomes full, and when it has free space again. */
   readonly onFull?: ((isFull: boolean) => void) | undefined;
-  /** Bounds the space that the store takes up; undefined: the disk does. */
+  /** Limits the store's size. If undefined, only the disk does. */
   readonly quota?: Quota | undefined;
   readonly report: StoreReport;
 }
@@ -60,15 +60,15 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       directory,
       random,
       onFull: (isFull) => {
-        if (isFull) report('error', 'the disk is full: nothing new is stored until it has room', { directory });
-        else report('info', 'the disk has room again', { directory });
+        if (isFull) report('error', 'the disk is full: writes are refused until space is freed', { directory });
+        else report('info', 'the disk has free space again', { directory });
         options.onFull?.(isFull);
         watchers.emit({ kind: 'full', isFull });
       },
     });
     const files = await LargeFiles.open(fs, random, directory, () => reserve.refuseWhenFull());
     const syncFailure = new SyncFailure((err) => {
-      report('error', 'the store takes no more writes', { err });
+      report('error', 'a sync failed: the store refuses writes', { err });
       options.onSyncFailure?.();
     });
     const openFiles = new OpenLargeFiles(options.clock);
@@ -81,7 +81,7 @@ export async function openLocalStore(options: LocalStoreOptions): Promise<LocalS
       directory: logDirectory(directory),
       segmentBytesTarget: await segmentBytesFor(options),
       onSyncFailure: (error: CairnError) => syncFailure.set(error),
-      onDamage: (stretch: DamagedStretch) => report('error', 'a stretch of the log is damaged', { ...stretch }),
+      onDamage: (stretch: DamagedStretch) => report('error', 'a range of the log is damaged', { ...stretch }),
     };
     const recovered = await recover({ ...options, files, log, syncFailure, reserve });
     const release = async () => {
@@ -134,20 +134,20 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     }
     if (syncFailure.isSet) return;
     await files.syncRemovals();
-    // If files are left over, the table must not say that the stop was clean: then the next opening would not sweep them.
+    // If there may be orphaned files, do not mark the shutdown as clean, so that the next start removes them.
     const path = tablePath(directory, files.hasLeftovers ? 'none' : 'clean');
     const save = () => catalog.saveMemory((source) => saveTable(fs, path, source));
     const isSaved = isIndexed && (await unlessFull(save));
     if (isSaved && !files.hasLeftovers) await fs.remove(tablePath(directory, 'none'));
   };
-  /** Does work that only makes the next opening faster, and that a full disk may prevent. Returns whether it was done. */
+  /** Runs work that only speeds up the next start, tolerating a full disk. Returns whether it succeeded. */
   const unlessFull = async (work: () => Promise<unknown>): Promise<boolean> => {
     try {
       await work();
       return true;
     } catch (err) {
       if (errorCode(err) !== 'no_space') throw err;
-      report('warn', 'the disk is full: the next start takes longer', { err });
+      report('warn', 'the disk is full: the next start will be slower', { err });
       return false;
     }
   };
@@ -177,7 +177,7 @@ function assemble(options: LocalStoreOptions, assembly: Assembly): LocalStore {
     keepUp: () => upkeep.runNow(),
     shutDown,
   });
-  // Small segments never have that much to give.
+  // Scale the threshold down for small segments, which could never reach it.
   const gainBytesMin = Math.min(limits.compactionGainBytesMin, options.segmentBytesTarget / 16);
   const compactor = new Compactor({ log, catalog, commits: store.commits, reserve, quota, gainBytesMin });
   const upkeep = new Upkeep({

@@ -1,5 +1,5 @@
-// Sets a damaged copy of a blob aside: the blob counts as missing until it is stored again, which replaces the copy. Its
-// undamaged parts can be read until then.
+// Quarantines a damaged copy of a blob: the blob counts as missing until it is stored again, which replaces the copy.
+// Its intact blocks stay readable until then.
 
 import { type BlobHash, formatHash } from '../../base/digest.js';
 import type { Log } from '../../lib/log/log.js';
@@ -15,8 +15,8 @@ export interface QuarantineDeps {
 }
 
 /**
- * Marks the copy at once. The record that says so only serves the next
- * start, so the store goes on if it cannot be written. Never rejects.
+ * Marks the copy immediately. The quarantine record only serves the next start, so failing to write it is tolerated.
+ * Never rejects.
  */
 export async function quarantine(
   { log, catalog, report }: QuarantineDeps,
@@ -33,6 +33,6 @@ export async function quarantine(
       catalog.usage.addTombstone(place.segment, quarantineRecordBytes()),
     );
   } catch (err) {
-    report('warn', 'the next start may take a damaged blob for a whole one', { blob, err });
+    report('warn', 'recording a damaged blob failed; after a restart it may be reported as present', { blob, err });
   }
 }

@@ -1,12 +1,11 @@
-// Finds out which blobs there are when a store is opened. First it loads the saved table or, without one,
-// the rows of the index. Then it replays the log from the position that these belong to. The log decides: if
-// the index is damaged, or ahead of the log, it is deleted, and the whole log is replayed. At the end, rows
-// are dropped that cannot be right: those into segments that compaction has removed while the index lost its
-// last writes, and those of large files that were promised in memory only and did not reach the disk.
+// Crash recovery: rebuilds the catalog when a store is opened. It loads the table's checkpoint or, without one, the
+// rows of the index, and replays the log from their position. The log is the source of truth: if the index is damaged
+// or ahead of the log, it is deleted and the whole log is replayed. Finally, recovery drops rows that cannot be valid:
+// those that point into segments which compaction removed while the index lost its last writes, and those of large
+// files that were acknowledged in `memory` durability and never reached the disk.
 //
-// The saved table may be older than the index. Log records between their two positions are in the index
-// already, so they change only the table. Later records are new to both. Before such a change the blob's row
-// is taken from the index, so that the sums over the index's rows stay right.
+// The checkpoint may be older than the index. Records between the two positions update only the table. Later records
+// update both, starting from the index's row, so that the index's totals stay correct.
 
 import { basename, join } from 'node:path';
 import { type Digest, formatHash, hashKey } from '../../base/digest.js';
@@ -58,7 +57,7 @@ export interface Recovered {
   readonly lagging: LaggingFiles;
 }
 
-/** Where the table is saved: while the store is in use, or by a clean stop. */
+/** The path of the table's checkpoint, as written while the store runs or by a clean shutdown. */
 export function tablePath(directory: string, stop: 'clean' | 'none'): string {
   return join(directory, stop === 'clean' ? 'table.clean' : 'table');
 }
@@ -77,8 +76,8 @@ export async function recover(deps: RecoveryDeps): Promise<Recovered> {
 
 /** The log fails with `out_of_range` if the position is after its end. */
 const reasonsToStartOver: Readonly<Partial<Record<ErrorCode, string>>> = {
-  out_of_range: 'the index is ahead of the log and is rebuilt',
-  corrupt: 'the index is damaged and is rebuilt',
+  out_of_range: 'the index is ahead of the log; rebuilding it',
+  corrupt: 'the index is damaged; rebuilding it',
 };
 
 /** What is known before the log is replayed. */
@@ -90,9 +89,11 @@ interface Known {
   readonly indexedTo: LogPosition | undefined;
   /** Where to replay the log from; not after `indexedTo`. */
   readonly from: LogPosition | undefined;
-  /** Up to where the log was durable once. */
+  /** The position up to which the log is known to have been durable. */
   readonly durableTo: LogPosition | undefined;
-  /** The table was saved by a clean stop. If there is also nothing to replay, no files need to be swept. */
+  /**
+   * Whether a clean shutdown wrote the checkpoint. If so, and there is nothing to replay, there are no orphaned files.
+   */
   readonly clean: boolean;
 }
 
@@ -117,8 +118,8 @@ async function loadKnown(deps: RecoveryDeps): Promise<Known> {
     await index?.close();
     const code = errorCode(error);
     if (code !== 'corrupt' && code !== 'no_space') throw error;
-    // On a full disk, deleting the old index makes room for a new one.
-    deps.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'needs room to open'} and is rebuilt`, {
+    // On a full disk, deleting the old index frees space for a new one.
+    deps.report('warn', `the index ${code === 'corrupt' ? 'is damaged' : 'cannot be opened on a full disk'}; rebuilding it`, {
       err: error,
     });
     return startOver(deps);
@@ -131,13 +132,15 @@ function openIndex({ index, reserve }: RecoveryDeps): Promise<IndexDb> {
   return index.open(() => reserve.lend());
 }
 
-/** Returns whether the last stop was clean. Renames the table that says so: if this process crashes, the next one must not find it. */
+/**
+ * Returns whether the last shutdown was clean. Renames that checkpoint, so that it is not taken as clean after a crash.
+ */
 async function takeCleanTable({ fs, directory }: RecoveryDeps): Promise<boolean> {
   const path = tablePath(directory, 'clean');
-  const isThere = (await fs.list(directory)).includes(basename(path));
-  if (isThere) await fs.rename(path, tablePath(directory, 'none'));
+  const isPresent = (await fs.list(directory)).includes(basename(path));
+  if (isPresent) await fs.rename(path, tablePath(directory, 'none'));
   await fs.syncDirectory(directory);
-  return isThere;
+  return isPresent;
 }
 
 async function removeTable({ fs, directory }: RecoveryDeps): Promise<void> {
@@ -146,8 +149,8 @@ async function removeTable({ fs, directory }: RecoveryDeps): Promise<void> {
 }
 
 /**
- * Whether the saved table fits the memory limit and the index. An index
- * that lost its last batches may be older than the table requires.
+ * Whether the checkpoint matches the memory limit and the index. An index that lost its last batches may be too old for
+ * it.
  */
 function isUsable(
   { indexMemoryBytes }: RecoveryDeps,
@@ -157,7 +160,7 @@ function isUsable(
 ): boolean {
   const { rowsMax, filterBytes } = sharesOf(indexMemoryBytes);
   if (filter !== undefined && filter.bytes.length !== filterBytes) return false;
-  // If all rows would easily fit into memory, a table with only some of them is not good enough.
+  // Reject a partial table if all rows would easily fit in memory.
   if (!isComplete && rows < rowsMax / 2) return false;
   return !isBefore(position, indexedTo);
 }
@@ -170,7 +173,8 @@ async function memoryOf(
   const present = new Set(await segmentIds(deps));
   const isGone = (segment: number) => !present.has(segment);
   for (let shard = 0; shard < shardCount; shard++) {
-    // These blobs were moved or deleted after the table was saved. The records that say so may be gone, too, but the index has the rows.
+    // These blobs were moved or deleted after the checkpoint. Compaction may have removed those records too, so use the
+    // index's rows.
     const hashes = table.hashesInto(shard, isGone);
     for (let start = 0; start < hashes.length; start += limits.indexStepRowsMax) {
       const step = hashes.slice(start, start + limits.indexStepRowsMax);
@@ -201,7 +205,10 @@ async function walkIndex(
   return new MemoryRows(shares, table, filter, isComplete);
 }
 
-/** `reached`: up to where the index had followed the log, if that is known. Otherwise the saved table may know. */
+/**
+ * Discards the index and the checkpoint. `reached` is the index's position, if known; otherwise the checkpoint supplies
+ * it.
+ */
 async function startOver(deps: RecoveryDeps, reached?: LogPosition): Promise<Known> {
   const durableTo = reached ?? (await loadTable(deps.fs, tablePath(deps.directory, 'none')))?.indexedTo;
   await removeTable(deps);
@@ -234,14 +241,14 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
   const lastSegment = Math.max(0, ...(await segmentIds(deps)));
   const inMemory = new Map<string, { digest: Digest; name: LargeFileName }>();
   let isFull = false;
-  /** If the disk has no room for the index, the changes stay in memory until it has. */
+  /** On a full disk, the changes stay in memory until the index can be written. */
   const keepUp = async () => {
     try {
       if (!isFull) await catalog.keepUp();
     } catch (err) {
       if (errorCode(err) !== 'no_space') throw err;
       isFull = true;
-      deps.report('warn', 'the disk has no room for the index', { err });
+      deps.report('warn', 'the disk is full: the index cannot be written', { err });
     }
   };
   const take = (record: ScannedRecord) => {
@@ -276,15 +283,15 @@ async function replay(deps: RecoveryDeps, known: Known): Promise<Recovered> {
   try {
     log = await Log.open({ ...deps.log, durableTo: known.durableTo }, known.from, (record) => {
       const { segment, offset } = record.place;
-      // The index must not get ahead of large files that are still to be checked, nor into
-      // the last segment: after a crash, the next opening would not look at them again.
+      // The index must not advance past unverified large files or into the last segment: after another crash, recovery
+      // would skip them.
       const isUnsure = segment === lastSegment || inMemory.size > 0;
       if (catalog.changedCount < limits.indexLagRowsMax || isUnsure) return take(record);
       toldUpTo = { segment, offset };
       return keepUp().then(() => take(record));
     });
     if (indexedTo !== undefined && isBefore(log.end, indexedTo)) {
-      throw new CairnError('out_of_range', 'the index has followed the log further than the log goes');
+      throw new CairnError('out_of_range', 'the index is ahead of the end of the log');
     }
     await dropGoneSegments(deps, catalog, log);
     await dropLostFiles(deps, log, catalog, inMemory.values());
@@ -302,7 +309,7 @@ async function segmentIds({ fs, log }: RecoveryDeps): Promise<number[]> {
   return (await fs.list(log.directory)).map(parseSegmentFileName).filter((id) => id !== undefined);
 }
 
-/** Drops rows into segments that are gone. Compaction has removed such a segment after all its blobs were moved or deleted. */
+/** Drops rows that point into removed segments. Compaction had moved all live blobs out of those. */
 async function dropGoneSegments(deps: RecoveryDeps, catalog: Catalog, log: Log): Promise<void> {
   const { usage } = catalog;
   const present = new Set(log.segments().map(({ id }) => id));
@@ -312,7 +319,9 @@ async function dropGoneSegments(deps: RecoveryDeps, catalog: Catalog, log: Log):
   await catalog.dropRowsInto(isGone);
 }
 
-/** Reads the large files that were promised in memory only, and drops the blobs whose files are not whole. */
+/**
+ * Verifies the large files that were acknowledged before being synced, and drops the blobs whose files are incomplete.
+ */
 async function dropLostFiles(
   deps: RecoveryDeps,
   log: Log,
@@ -327,8 +336,8 @@ async function dropLostFiles(
       await files.sync(name);
     } catch (error) {
       if (errorCode(error) !== 'corrupt') throw error;
-      report('warn', 'a blob kept in memory only did not outlive the stop', { blob: formatHash(digest.hash) });
-      // No record says that the blob is gone, so an older table must not be used again.
+      report('warn', 'a blob stored with memory durability was lost in an unclean shutdown', { blob: formatHash(digest.hash) });
+      // No tombstone records the loss, so an older checkpoint must not be used again.
       await removeTable(deps);
       catalog.drop(digest.hash);
     }

@@ -1,6 +1,6 @@
-// When the blobs of a store were last checked. There is no time for each blob, but one for each of 256 parts, which the first
-// byte of the hash tells apart. If a part was checked at some time, each of its blobs was whole then or later: a blob that was
-// stored after the check was hashed as it came. The record is the file `scrub` in the data directory; docs/FORMATS.md has it.
+// The scrubber's progress, stored as the file `scrub` in the data directory (docs/reference/formats.md). It has one
+// timestamp for each of 256 hash ranges, chosen by the first byte of the hash. Every blob of a range was intact at that
+// time or later, since a blob stored after the check was hashed on arrival.
 
 import { join } from 'node:path';
 import { type BlobHash, hashHex, parseHash } from '../../base/digest.js';
@@ -12,21 +12,21 @@ import { replaceFile } from '../../lib/log/replace-file.js';
 
 export const scrubPartCount = 256;
 
-/** The check of a part that is not finished. */
+/** The progress of an unfinished range. */
 export interface PartUnderWay {
   readonly part: number;
-  /** When it began, in Unix time. */
+  /** When the check began, in Unix milliseconds. */
   readonly began: number;
-  /** The last blob that was read, if one was. */
+  /** The last blob checked, if any. */
   readonly after: BlobHash | undefined;
   /** Blobs that could not be read so far. */
   readonly unreadable: number;
 }
 
 export interface ScrubRecord {
-  /** When the last finished check of each part began, in Unix time; 0 if there was none. */
+  /** When each range's last complete check began, in Unix milliseconds; 0 if there was none. */
   readonly lookedAt: readonly number[];
-  /** How many blobs of each part could not be read then. */
+  /** The number of unreadable blobs that check found in each range. */
   readonly unreadable: readonly number[];
   readonly underWay: PartUnderWay | undefined;
 }
@@ -34,12 +34,12 @@ export interface ScrubRecord {
 const nothing = Array.from({ length: scrubPartCount }, () => 0);
 export const emptyScrubRecord: ScrubRecord = { lookedAt: nothing, unreadable: nothing, underWay: undefined };
 
-/** The last hash before this part; undefined for the first part. */
+/** The last hash before this range; undefined for the first range. */
 export function beforePart(part: number): BlobHash | undefined {
   return part === 0 ? undefined : parseHash((part - 1).toString(16).padStart(2, '0').padEnd(64, 'f'));
 }
 
-/** Where the record is kept. */
+/** Persistent storage for the record. */
 export interface ScrubRecordPlace {
   /** Undefined if there is no record. Throws `corrupt` if it is damaged. */
   read(): Promise<ScrubRecord | undefined>;

@@ -1,4 +1,4 @@
-// What the thread that owns a store answers the others, which read its table and files themselves: see `store-owner.ts`.
+// Implements `MainThreadStore`, the calls that worker threads make to the store.
 
 import type { BlobStore, NamedBlob, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
 import type { BlobHash, Digest } from '../../base/digest.js';

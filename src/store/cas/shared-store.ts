@@ -1,7 +1,6 @@
-// A local store, used from a thread that does not own it. This thread looks blobs up in the owner's table and reads
-// their bytes from the store's files, without asking the owner. It also hashes and spools what is written. The
-// owner commits, deletes and lists, and answers what the table does not tell. Each call sees all changes that the owner
-// has answered before, through whichever thread.
+// A local store as seen from a worker thread. The worker looks blobs up in the shared table, reads the store's files
+// directly, and hashes and spools writes. The main thread commits, deletes, lists, and resolves the lookups that the
+// table cannot. Each call sees every change that the main thread has acknowledged to any thread.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
 import { BatchedWrites } from '../../base/batched-writes.js';
@@ -87,7 +86,7 @@ export class SharedStore implements BlobStore {
       openLarge: (name, digest) => openSharedLargeFile(fs, shared.directory, name, digest),
       closeLarge: (file) => file.close(),
       openFiles: this.#openFiles,
-      // The reader must get its error even if the owner cannot be told.
+      // The reader must get its error even if the report to the main thread fails.
       damaged: (hash, row, error) => owner.damaged(hash, row, String(error)).catch(() => {}),
     };
     const notePlaces = { ...this.#places, find: (key: BlobHash) => this.#row(key) };
@@ -99,11 +98,11 @@ export class SharedStore implements BlobStore {
       commit: (spooled, options) => this.#commit(spooled, options),
       whenStored: (hash, callback) => {
         let stop: AbortController | undefined;
-        // Most uploads end before it is worth asking.
+        // Delay the call to the main thread, since most uploads finish first.
         const cancel = clock.after(limits.sharedStoredPollMilliseconds, () => {
           stop = new AbortController();
           const { signal } = stop;
-          // If the owner does not answer, the write goes on with what its own sender brings.
+          // If the call fails, the write just continues with its own upload.
           owner.stored(hash, signal).then(
             (stored) => stored && !signal.aborted && callback(stored),
             () => {},
@@ -118,7 +117,7 @@ export class SharedStore implements BlobStore {
     };
   }
 
-  /** Must be called with every change that the owner reports. */
+  /** Must be called with every change that the main thread broadcasts. */
   changed(change: SharedChange): void {
     switch (change.kind) {
       case 'moved':
@@ -141,7 +140,7 @@ export class SharedStore implements BlobStore {
     if (this.#closing !== undefined) throw new CairnError('unavailable', 'the store is closed');
   }
 
-  /** Of a blob or a note. */
+  /** The row of a blob or a key record. */
   #row(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined> {
     this.#refuseWhenClosed();
     const row = this.#view.find(hash);
@@ -204,7 +203,7 @@ export class SharedStore implements BlobStore {
       await dropSpooled(this.#temporary, spooled);
       throw error;
     }
-    // From here on the file belongs to the owner, even if the commit fails.
+    // From here on the main thread owns the file, even if the commit fails.
     return owner.commitLarge(digest, spooled.file.path, spooled.checksums, { collectable });
   }
 
@@ -242,7 +241,7 @@ export class SharedStore implements BlobStore {
     }
   }
 
-  /** Waits for writes under way. The owner's store stays open. */
+  /** Waits for writes in flight. The main thread's store stays open. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

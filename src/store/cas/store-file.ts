@@ -1,10 +1,10 @@
-// The file `CAIRN` in a data directory names the store, and says which versions may use the directory. It is
-// text of lines `key value`, the last one a CRC-32 of all before it. Changes replace it as a whole. That is
-// why the lock is on a file of its own, `LOCK`: only one process at a time holds it and uses the directory.
+// The file `CAIRN` identifies a data directory's store and the versions that may use it. It has lines of `key value`,
+// the last a CRC-32 of the rest. Every change replaces the file, so the lock that admits one process at a time is on a
+// separate file, `LOCK`.
 //
-// Three sets of feature bits tell a version that does not know one of the bits what it may do with the
-// directory: use it freely (compatible), only read it (read-only), or nothing (incompatible). Two bits are in
-// use, both incompatible: the log has records of parts, or of notes.
+// Three sets of feature bits define what a version that does not know a bit may do: use the directory freely
+// (compatible), only read it (read-only), or nothing (incompatible). Two bits are in use, both incompatible: the log
+// has collectable blobs, or key records.
 
 import { join, resolve } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -26,13 +26,13 @@ export interface StoreFile {
   readonly id: string;
   /** Makes versions that do not know such records refuse the directory. Resolves when that is durable. */
   allow(records: NewerRecords): Promise<void>;
-  /** Releases the lock, so that another process can use the directory. May be called again. */
+  /** Releases the lock. Idempotent. */
   release(): Promise<void>;
 }
 
 const fileName = 'CAIRN';
 const lockName = 'LOCK';
-/** The text of `LOCK`: the process id of its holder, or nothing when no process uses the directory. */
+/** The text of `LOCK`: its holder's process id, or nothing if no process uses the directory. */
 const lockNote = /^(?:(\d{1,10})\n)?$/;
 const firstLine = 'CAIRN blob store';
 const formatVersion = 1;
@@ -54,7 +54,7 @@ export async function openStoreFile(deps: StoreFileDeps): Promise<StoreFile> {
   try {
     const id = (await readStoreId(deps)) ?? (await createStoreId(deps));
     const allowed = new Map<NewerRecords, Promise<void>>();
-    /** Changes of the file, one after the other. */
+    /** Serializes changes to the file. */
     let changed: Promise<unknown> = Promise.resolve();
     let released: Promise<void> | undefined;
     return {
@@ -84,7 +84,7 @@ export async function lockStore({ fs, directory }: Pick<StoreFileDeps, 'fs' | 'd
   const lock = await fs.lock(join(directory, lockName), `${process.pid}\n`);
   if (!('heldBy' in lock)) return lock;
   const pid = lockNote.exec(lock.heldBy)?.[1];
-  const holder = pid === undefined ? 'another process' : `another process (${pid}, says its LOCK file)`;
+  const holder = pid === undefined ? 'another process' : `another process (${pid} according to its LOCK file)`;
   throw new CairnError('failed_precondition', `the data directory ${directory} is in use by ${holder}`);
 }
 
@@ -102,7 +102,7 @@ const furniture = new Set([
   'System Volume Information',
 ]);
 
-/** Refuses a directory without a store's file, unless it is empty, or a first start was broken off in it. */
+/** Refuses a directory without a `CAIRN` file, unless it is empty or its first start was interrupted. */
 async function refuseForeign(deps: StoreFileDeps): Promise<void> {
   const { fs, directory } = deps;
   for (const name of await fs.list(directory)) {
@@ -111,7 +111,7 @@ async function refuseForeign(deps: StoreFileDeps): Promise<void> {
     if ((await readStoreId(deps)) !== undefined) return;
     throw new CairnError(
       'failed_precondition',
-      `${resolve(directory)} holds other things (${name}), and no Cairn store. Nothing was changed: name a new or an empty directory`,
+      `${resolve(directory)} is not a Cairn store and is not empty (it contains ${name}). Nothing was changed: specify a new or empty directory`,
     );
   }
 }

@@ -1,4 +1,4 @@
-// Tells the operator what happens in the background of a store, where no caller would get an error.
+// Logs a store's background events, which no caller would see as errors.
 
 export type StoreReport = (
   level: 'info' | 'warn' | 'error',

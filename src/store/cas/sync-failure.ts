@@ -1,5 +1,5 @@
-// Whether the store still takes writes. After a failed sync nobody knows what the disk holds, and a second sync says nothing
-// about it: the system may have forgotten what it could not write. So all writes are refused until the store is opened again.
+// Makes a store refuse writes after a failed sync, until it is reopened. The disk's contents are then unknown, and a
+// successful retry proves nothing, since the kernel may have dropped the dirty pages.
 
 import { CairnError, errorCode } from '../../base/errors.js';
 
@@ -16,7 +16,7 @@ export class SyncFailure {
     return this.#error !== undefined;
   }
 
-  /** The first cause stays. */
+  /** Keeps only the first cause. */
   set(cause: unknown): void {
     if (this.#error !== undefined) return;
     this.#error = new CairnError('storage', 'the disk failed to make data durable; writes are refused', { cause });
@@ -28,8 +28,8 @@ export class SyncFailure {
   }
 
   /**
-   * Runs `sync`, which makes data durable. If it fails, the store takes no
-   * more writes, unless the error is `overloaded`: then nothing was tried.
+   * Runs `sync`. A failure makes the store refuse writes, unless it is `overloaded`, which means that no sync was
+   * attempted.
    */
   async guard(sync: () => Promise<void>): Promise<void> {
     this.refuseWrites();

@@ -1,6 +1,6 @@
-// What a store does in the background, one thing after the other: every few seconds, or when the index lags far behind, it
-// brings the index up to date, saves the table if much has changed, compacts a segment if that is worth it, and restores the
-// disk reserve. A failure is reported, and the work is tried again in the next round. It costs space or time, never a blob.
+// A store's background maintenance. Each round flushes the index, checkpoints the table if much has changed, compacts a
+// segment if that is worthwhile, and restores the disk reserve. Rounds run at an interval, or early when the index
+// lags. A failure is logged and retried in the next round; it costs space or time, never a blob.
 
 import type { Clock } from '../../base/clock.js';
 import type { DiskReserve } from '../../lib/log/disk-reserve.js';
@@ -13,7 +13,7 @@ export interface UpkeepDeps {
   readonly catalog: Catalog;
   readonly compactor: Compactor;
   readonly reserve: DiskReserve;
-  /** Saves the table where the next opening looks for it. */
+  /** Writes the table's checkpoint. */
   readonly save: (source: TableSource) => Promise<boolean>;
   readonly clock: Clock;
   readonly intervalMilliseconds: number;
@@ -62,7 +62,7 @@ export class Upkeep {
     const failed = (err: unknown) => report('error', 'store maintenance failed', { err });
     try {
       await catalog.keepUp(isStopped);
-      // On a full disk the table is not saved: compaction, which frees space, must not wait for that.
+      // Skip the checkpoint on a full disk, so that it does not delay compaction, which frees space.
       if (catalog.shouldSave && !reserve.isFull && !this.#stopped) {
         await catalog.saveMemory(save, isStopped).catch(failed);
       }
@@ -70,16 +70,16 @@ export class Upkeep {
       do {
         segment = await compactor.compactOne();
         if (segment !== undefined) report('info', 'compacted a log segment', { segment });
-        // As long as room is scarce, compaction goes on, since new blobs may be refused until there is more.
+        // Keep compacting while space is scarce, since writes may be refused until there is more.
       } while (segment !== undefined && (await compactor.isRoomScarce()));
     } catch (error) {
       failed(error);
     }
-    // This also finds out whether a full disk has room again.
+    // This also detects that a full disk has free space again.
     await reserve.refill(compactor.copiedBytes).catch(failed);
   }
 
-  /** Resolves when the round under way is over; no other begins. */
+  /** Resolves when the current round has ended. No other starts. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#isWaiting = false;

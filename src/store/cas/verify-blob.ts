@@ -1,5 +1,5 @@
-// Reads a whole blob and checks it. Each block is checked against its checksum, as in any read, and all bytes against the hash,
-// which also finds bytes that were wrong before their checksums were computed. A damaged blob counts as missing from then on.
+// Reads a whole blob and verifies both its block checksums and its hash. The hash also catches bytes that were
+// corrupted before their checksums were computed. A damaged blob is quarantined.
 
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, hashesEqual } from '../../base/digest.js';
@@ -12,10 +12,10 @@ import type { BlobRow } from './rows/blob-table.js';
 
 export type BlobCondition = 'whole' | 'damaged' | 'absent';
 
-/** Called after each piece, with its length. Reading goes on when it resolves, and ends when it fails. */
+/** Called with the length of each piece read. Reading resumes when it resolves, and stops if it rejects. */
 export type OnRead = (bytes: number) => Promise<void> | void;
 
-/** Throws `storage` if the disk fails to read the blob, which may be whole all the same. */
+/** Throws `storage` on an I/O error; the blob may still be intact. */
 export async function verifyBlob(places: BlobPlaces, hash: BlobHash, onRead: OnRead): Promise<BlobCondition> {
   let suspect: BlobRow | undefined;
   for (;;) {
@@ -30,7 +30,7 @@ export async function verifyBlob(places: BlobPlaces, hash: BlobHash, onRead: OnR
     // If the row has changed, the bytes may be those of another copy.
     if (row === undefined || !isSameRow(await places.find(hash), row)) continue;
     if (isSameRow(suspect, row)) {
-      const error = new CairnError('corrupt', `${formatHash(hash)} has the bytes of ${formatHash(actual)}`);
+      const error = new CairnError('corrupt', `the bytes of ${formatHash(hash)} hash to ${formatHash(actual)}`);
       await places.damaged(hash, row, error);
       return 'damaged';
     }
@@ -65,8 +65,8 @@ async function readAll(handle: BlobHandle, take: (bytes: Uint8Array) => Promise<
 }
 
 /**
- * The blocks of a damaged blob that fail their checksums, as at most `damagedRangesCountMax` ranges. None if all blocks are as
- * they were written, but the hash of the blob is wrong.
+ * The byte ranges of a damaged blob that fail their checksums, at most `damagedRangesCountMax`. Empty if only the hash
+ * is wrong.
  */
 export async function damagedRanges(store: Pick<BlobStore, 'open'>, { hash, size }: Digest): Promise<ByteRange[]> {
   const found: { start: number; end: number }[] = [];

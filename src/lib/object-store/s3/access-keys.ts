@@ -1,4 +1,4 @@
-// The keys that sign requests. They may end, and are renewed before they do.
+// The credentials that sign requests. Temporary ones are renewed before they expire.
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -7,7 +7,7 @@ export interface AccessKeys {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string | undefined;
-  /** In milliseconds of Unix time; undefined where nobody knows. */
+  /** The expiry in Unix milliseconds; undefined if unknown. */
   readonly endsAt?: number | undefined;
 }
 
@@ -23,7 +23,7 @@ export class RenewedKeys {
     this.#clock = clock;
   }
 
-  /** Keys that have not ended. While they still have some minutes, nobody waits for the next ones. */
+  /** Returns unexpired credentials. Shortly before they expire, renews them in the background. */
   async current(): Promise<AccessKeys> {
     const keys = this.#keys;
     const left = (keys?.endsAt ?? Number.POSITIVE_INFINITY) - this.#clock.now();
@@ -33,13 +33,13 @@ export class RenewedKeys {
     return keys;
   }
 
-  /** Looks for other keys because a server refuses these. Returns whether there are any. */
+  /** Reloads the credentials after a server has rejected them. Returns whether they have changed. */
   async replace(refused: AccessKeys): Promise<boolean> {
     const keys = this.#keys === refused ? await this.#renew() : this.#keys;
     return keys?.accessKeyId !== refused.accessKeyId || keys.sessionToken !== refused.sessionToken;
   }
 
-  /** All who want new keys wait for the same search. */
+  /** Concurrent callers share one lookup. */
   #renew(): Promise<AccessKeys> {
     this.#searchedAt = this.#clock.monotonic();
     this.#search ??= this.#find()

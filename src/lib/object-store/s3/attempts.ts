@@ -1,15 +1,15 @@
-// Repeats what fails on the way to a server, or in it, for a limited time.
+// Retries transient network and server failures, with exponential backoff and jitter, until a deadline.
 
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 
-/** An attempt failed in such a way that the next one may succeed. */
+/** A transient failure: a retry may succeed. */
 export class FailedAttempt extends Error {
-  /** How long the server wants to be left alone. */
+  /** The delay that the server requested with `Retry-After`. */
   readonly restMilliseconds: number;
-  /** The failure says nothing about the server, so the next attempt need not wait. */
+  /** The failure does not indicate server trouble, so the retry needs no backoff. */
   readonly isRepeatedAtOnce: boolean;
 
   constructor(
@@ -33,8 +33,8 @@ export interface AttemptDeps {
 }
 
 /**
- * Returns what the first successful attempt does. Any error but a `FailedAttempt` ends it, and so does a `FailedAttempt` after
- * `millisecondsMax`. An attempt should be given up after the silence that it is told, and when the signal is raised.
+ * Returns the result of the first successful attempt. Retries only after a `FailedAttempt`, and not beyond
+ * `millisecondsMax`. Each attempt must honor the idle timeout that it is given, and the signal.
  */
 export async function repeatAttempts<T>(
   { clock, random }: AttemptDeps,

@@ -1,10 +1,10 @@
-// Settings and keys where all tools for S3 look for them: variables of the environment, and profiles in the files
+// Reads settings and credentials from the standard AWS sources: environment variables, and the profiles in
 // `~/.aws/credentials` and `~/.aws/config`.
 
 import { join } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
 
-/** What the process sees around it. */
+/** The process's environment. */
 export interface Surroundings {
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly homeDirectory: string;
@@ -13,14 +13,14 @@ export interface Surroundings {
 }
 
 export interface AwsSettings {
-  /** Without those that are empty, which count as none. */
+  /** Empty variables count as unset and are omitted. */
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly profileName: string;
-  /** Settings of the profile, by their names in small letters. */
+  /** The profile's settings, by lower-case name. */
   readonly profile: ReadonlyMap<string, string>;
 }
 
-/** Fails with `invalid_argument` when `AWS_PROFILE` names none that there is. */
+/** Fails with `invalid_argument` if the profile in `AWS_PROFILE` does not exist. */
 export async function readAwsSettings(surroundings: Surroundings): Promise<AwsSettings> {
   const { homeDirectory, readTextFile } = surroundings;
   const variables = Object.fromEntries(Object.entries(surroundings.variables).filter(([, value]) => value !== ''));
@@ -35,13 +35,13 @@ export async function readAwsSettings(surroundings: Surroundings): Promise<AwsSe
   if (variables.AWS_PROFILE !== undefined && inConfig === undefined && inCredentials === undefined) {
     throw new CairnError(
       'invalid_argument',
-      `there is no profile ${JSON.stringify(profileName)}, which AWS_PROFILE names`,
+      `the profile ${JSON.stringify(profileName)} in AWS_PROFILE does not exist`,
     );
   }
   return { variables, profileName, profile: new Map([...(inConfig ?? []), ...(inCredentials ?? [])]) };
 }
 
-/** The sections of such a file. Settings of settings, which are indented, are left out. */
+/** Parses the sections of an INI file. Skips nested (indented) settings. */
 function parseProfiles(file: string): Map<string, Map<string, string>> {
   const sections = new Map<string, Map<string, string>>();
   let section = new Map<string, string>();

@@ -1,4 +1,4 @@
-// Where a bucket is, from what people write: `s3://BUCKET/FOLDER`, and the settings that other tools read, too.
+// Resolves a bucket's address from an `s3://BUCKET/FOLDER` URL and the standard AWS settings.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -6,21 +6,21 @@ import type { AwsSettings } from './aws-settings.js';
 
 export interface BucketAddress {
   readonly bucket: string;
-  /** What the names of all objects begin with: nothing, or something that ends with `/`. */
+  /** The prefix of all object names: empty, or ending in `/`. */
   readonly folder: string;
   /** The server that requests go to, and the path before the names of objects. */
   readonly origin: URL;
   readonly path: string;
   readonly region: string;
-  /** The server is one of Amazon's. */
+  /** Whether the endpoint is Amazon S3. */
   readonly isAmazons: boolean;
 }
 
 const parameters = ['endpoint', 'region', 'style'];
 
 /**
- * `s3://BUCKET/FOLDER?endpoint=URL&region=NAME&style=path|virtual`. What is left out comes from the settings; without an endpoint
- * there, the bucket is Amazon's. Other servers find the bucket in the path, unless `style` says that it is part of the host's name.
+ * Parses `s3://BUCKET/FOLDER?endpoint=URL&region=NAME&style=path|virtual`. Missing parameters come from the settings,
+ * and the endpoint defaults to Amazon S3. Other servers use path-style addressing unless `style` is `virtual`.
  */
 export function bucketAddress(url: string, { variables, profile }: AwsSettings): BucketAddress {
   const refuse = (reason: string) => new CairnError('invalid_argument', `${JSON.stringify(url)}: ${reason}`);
@@ -28,14 +28,14 @@ export function bucketAddress(url: string, { variables, profile }: AwsSettings):
   if (parsed?.protocol !== 's3:') throw refuse('expected s3://BUCKET/FOLDER');
   const bucket = parsed.hostname;
   if (!/^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$/i.test(bucket) || parsed.host !== bucket || parsed.username !== '') {
-    throw refuse('no bucket has this name; keys and endpoints belong elsewhere');
+    throw refuse('invalid bucket name; credentials and endpoints do not belong in the host');
   }
   const folder = decodeFolder(parsed.pathname);
-  if (folder === undefined) throw refuse('a percent sign in the name of the folder is written %25');
-  if (Buffer.byteLength(folder) > limits.objectFolderBytesMax) throw refuse('the name of the folder is too long');
+  if (folder === undefined) throw refuse('a percent sign in the folder name must be written as %25');
+  if (Buffer.byteLength(folder) > limits.objectFolderBytesMax) throw refuse('the folder name is too long');
   const given = parsed.searchParams;
   const unknown = [...given.keys()].find((name) => !parameters.includes(name));
-  if (unknown !== undefined) throw refuse(`${unknown} is none of ${parameters.join(', ')}`);
+  if (unknown !== undefined) throw refuse(`unknown parameter ${unknown}: expected one of ${parameters.join(', ')}`);
 
   const endpoint =
     given.get('endpoint') ?? variables.AWS_ENDPOINT_URL_S3 ?? variables.AWS_ENDPOINT_URL ?? profile.get('endpoint_url');
@@ -48,12 +48,12 @@ export function bucketAddress(url: string, { variables, profile }: AwsSettings):
   const origin = parseEndpoint(endpoint ?? `https://s3.${region}.amazonaws.com`);
   const isAmazons = /\.amazonaws\.com(\.cn)?$/.test(origin.hostname);
   const style = given.get('style') ?? (isAmazons && !bucket.includes('.') ? 'virtual' : 'path');
-  if (style !== 'path' && style !== 'virtual') throw refuse('style is path or virtual');
+  if (style !== 'path' && style !== 'virtual') throw refuse('style must be path or virtual');
   if (style === 'virtual') {
     const host = `${bucket}.${origin.hostname}`;
-    // Unless the server has a name, this changes nothing.
+    // The assignment has no effect if the host is an IP address.
     origin.hostname = host;
-    if (origin.hostname !== host) throw refuse(`${origin.hostname} is no name, so the bucket cannot be part of it`);
+    if (origin.hostname !== host) throw refuse(`style=virtual requires a host name, not ${origin.hostname}`);
   }
   return {
     bucket,
@@ -65,7 +65,7 @@ export function bucketAddress(url: string, { variables, profile }: AwsSettings):
   };
 }
 
-/** Undefined if it is no text as URLs have it. */
+/** Undefined if the percent-encoding is invalid. */
 function decodeFolder(path: string): string | undefined {
   try {
     return decodeURIComponent(path).replace(/^\/+|\/+$/g, '');
@@ -74,12 +74,12 @@ function decodeFolder(path: string): string | undefined {
   }
 }
 
-/** `invalid_argument` unless it is an address of a server, without a path. */
+/** Fails with `invalid_argument` unless the text is an HTTP or HTTPS URL without a path. */
 export function parseEndpoint(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   const isHttp = url?.protocol === 'http:' || url?.protocol === 'https:';
   if (url === undefined || !isHttp || url.username !== '' || url.pathname !== '/' || url.search !== '') {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no endpoint: expected http://HOST:PORT`);
+    throw new CairnError('invalid_argument', `invalid endpoint ${JSON.stringify(text)}: expected http://HOST:PORT`);
   }
   return url;
 }

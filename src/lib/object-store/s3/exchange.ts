@@ -1,5 +1,5 @@
-// One HTTP request and its answer, over connections that are kept. Everything that can go wrong on the way is a `FailedAttempt`: the
-// answer was cut, nothing moved for too long, there is no connection.
+// One HTTP request and its response, over keep-alive connections. Every network failure is a `FailedAttempt`: a
+// truncated response, an idle timeout, or a connection error.
 
 import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
@@ -7,7 +7,7 @@ import { concatBytes } from '../../../base/bytes.js';
 import { assert, CairnError } from '../../../base/errors.js';
 import { FailedAttempt } from './attempts.js';
 
-/** What is too large for memory is read anew for each attempt. */
+/** A body too large for memory. It is read again for each attempt. */
 export interface ReadableBody {
   readonly sizeBytes: number;
   readonly read: () => AsyncIterable<Uint8Array>;
@@ -23,7 +23,7 @@ export interface HttpRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: HttpBody;
-  /** Longer answers fail with `too_large`. */
+  /** Longer responses fail with `too_large`. */
   readonly responseBytesMax: number;
   readonly silenceMillisecondsMax: number;
   /** Its reason becomes the error. */
@@ -45,25 +45,25 @@ export function sizeOf(body: HttpBody): number {
   return 'read' in body ? body.sizeBytes : body.reduce((sum, piece) => sum + piece.length, 0);
 }
 
-/** Resolves with the whole answer, whatever it says. An error of the body's source is thrown as it is. */
+/** Resolves with the whole response, whatever its status. Errors from the body's source are rethrown unchanged. */
 export async function exchange(call: HttpRequest): Promise<HttpAnswer> {
   const { origin, agent, method, path, headers, signal, silenceMillisecondsMax: timeout } = call;
   signal.throwIfAborted();
   const send = origin.protocol === 'https:' ? tlsRequest : request;
-  // With the brackets that URLs have around it, an address of IPv6 would be looked up as a name.
+  // Strip the brackets from an IPv6 address, or it would be resolved as a host name.
   const host = origin.hostname.replace(/^\[(.*)\]$/, '$1');
   const sent = send({ agent, host, port: origin.port, method, path, headers, timeout });
   let abandon = () => {};
   try {
     return await new Promise((resolve, reject) => {
       const fail = (cause: Error) => {
-        // The server may have closed a connection at the moment in which it was used again.
+        // The server may have closed an idle connection just as it was reused.
         const isRepeatedAtOnce = sent.reusedSocket && 'code' in cause && cause.code === 'ECONNRESET';
         reject(new FailedAttempt(cause.message, { cause, isRepeatedAtOnce }));
       };
       abandon = () => reject(signal.reason);
       signal.addEventListener('abort', abandon);
-      sent.on('timeout', () => reject(new FailedAttempt(`no sign of life for ${timeout} ms`)));
+      sent.on('timeout', () => reject(new FailedAttempt(`the connection was idle for ${timeout} ms`)));
       sent.on('error', fail);
       sent.on('response', (answer) => {
         answer.on('error', fail);
@@ -76,7 +76,7 @@ export async function exchange(call: HttpRequest): Promise<HttpAnswer> {
     throw error;
   } finally {
     signal.removeEventListener('abort', abandon);
-    // The answer came before the end of the request. Nobody can use this connection any more.
+    // The response came before the request was fully sent, so the connection cannot be reused.
     if (!sent.writableEnded) sent.destroy();
   }
 }
@@ -89,14 +89,14 @@ async function sendBody(sent: ClientRequest, body: HttpBody): Promise<void> {
       left -= piece.length;
       if (!sent.write(piece)) await drained(sent);
     }
-    assert(left === 0, `${body.sizeBytes} bytes were promised, and ${body.sizeBytes - left} came`);
+    assert(left === 0, `expected a body of ${body.sizeBytes} bytes, got ${body.sizeBytes - left}`);
   } else {
     for (const piece of body) sent.write(piece);
   }
   sent.end();
 }
 
-/** Resolves when more can be written, or nothing any more. */
+/** Resolves when the request drains or closes. */
 function drained(sent: ClientRequest): Promise<void> {
   return new Promise((resolve) => {
     const end = () => {
@@ -117,7 +117,7 @@ function readAnswer(
     let size = 0;
     const checkSize = (bytes: number) => {
       if (bytes > responseBytesMax)
-        reject(new CairnError('too_large', `an answer has more than ${responseBytesMax} bytes`));
+        reject(new CairnError('too_large', `the response exceeds ${responseBytesMax} bytes`));
     };
     if (method !== 'HEAD') checkSize(Number(headers['content-length'] ?? 0));
     answer.on('data', (piece: Uint8Array) => {
@@ -127,7 +127,7 @@ function readAnswer(
     });
     answer.on('end', () => {
       const endIsKnown = headers['content-length'] !== undefined || headers['transfer-encoding'] !== undefined;
-      if (size > 0 && !endIsKnown) reject(new FailedAttempt('nobody can tell whether the answer was cut'));
+      if (size > 0 && !endIsKnown) reject(new FailedAttempt('the response has no length, so it may be truncated'));
       else resolve({ status, headers, body: new Uint8Array(concatBytes(pieces)) });
     });
   });

@@ -1,5 +1,5 @@
-// Finds keys in this order: in the environment, for a web identity, in a profile. Nobody else is asked: the addresses from which
-// machines and containers get keys for their roles are never called.
+// The credential chain: environment variables, then a web identity, then a profile. It never queries the instance or
+// container metadata endpoints.
 
 import { CairnError } from '../../../base/errors.js';
 import type { AccessKeys } from './access-keys.js';
@@ -8,7 +8,7 @@ import { type AwsSettings, readAwsSettings, type Surroundings } from './aws-sett
 import { type BucketAddress, parseEndpoint } from './bucket-address.js';
 import { assumeRole, type WebIdentity } from './web-identity.js';
 
-/** Reads everything anew, since others may replace what is in the files. */
+/** Rereads all files, since credentials in them may have been rotated. */
 export async function findKeys(address: BucketAddress, deps: AttemptDeps & Surroundings): Promise<AccessKeys> {
   const settings = await readAwsSettings(deps);
   const { variables, profile, profileName } = settings;
@@ -30,8 +30,8 @@ export async function findKeys(address: BucketAddress, deps: AttemptDeps & Surro
   if (inProfile !== undefined) return inProfile;
   throw new CairnError(
     'invalid_argument',
-    `no keys for the bucket ${address.bucket}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and ` +
-      `AWS_ROLE_ARN, or put keys into the profile ${JSON.stringify(profileName)}. Roles of machines, and other ways of profiles, are not used`,
+    `no credentials for the bucket ${address.bucket}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and ` +
+      `AWS_ROLE_ARN, or add keys to the profile ${JSON.stringify(profileName)}. Instance roles and other profile mechanisms are not supported`,
   );
 }
 
@@ -53,7 +53,7 @@ async function readIdentity(
   if (endpoint === undefined) {
     throw new CairnError(
       'invalid_argument',
-      'set AWS_ENDPOINT_URL_STS to the server that gives keys for web identities',
+      'set AWS_ENDPOINT_URL_STS to the STS endpoint that issues credentials for web identities',
     );
   }
   const sessionName = variables.AWS_ROLE_SESSION_NAME ?? profile.get('role_session_name') ?? 'cairn';

@@ -1,5 +1,5 @@
-// Large objects, sent in parts. What is left of them when a part fails is removed at once; what a process leaves behind that dies,
-// `deleteUploads` finds.
+// Multipart uploads of large objects. A failed upload is aborted immediately; `deleteUploads` finds those that a crash
+// leaves.
 
 import { limits } from '../../../base/limits.js';
 import type { ReadPart } from '../object-store.js';
@@ -28,15 +28,15 @@ export async function putInParts(calls: S3Calls, object: LargeObject, signal: Ab
     const end = { method: 'POST', name, query: { uploadId }, body } as const;
     await calls.call(end, (answer) => requireText(readXml(answer), 'ETag'), signal);
   } catch (error) {
-    // An earlier attempt to complete it may have succeeded, though its answer was lost.
+    // An earlier attempt to complete the upload may have succeeded, with its response lost.
     if (isRefusal(error, 'NoSuchUpload') && (await hasSize(calls, name, sizeBytes))) return;
-    // Nobody waits for it. If it fails, too, the upload is found later.
+    // Not awaited. If the abort fails too, `deleteUploads` finds the upload later.
     deleteUpload(calls, name, uploadId).catch(() => {});
     throw error;
   }
 }
 
-/** Sends some parts at once and returns their ETags. When one fails, the others are ended, too. */
+/** Sends several parts concurrently and returns all ETags. The first failure cancels the other parts. */
 async function sendParts(
   calls: S3Calls,
   { name, sizeBytes, read }: LargeObject,
@@ -70,7 +70,7 @@ async function sendParts(
   return etags;
 }
 
-/** Whole MiB, and so many that the parts are not too many. */
+/** A whole number of MiB, large enough to stay within the limit on the number of parts. */
 function partSize(sizeBytes: number): number {
   const mib = 1024 * 1024;
   return Math.max(limits.objectPartBytes, Math.ceil(sizeBytes / limits.objectPartsCountMax / mib) * mib);
@@ -94,7 +94,7 @@ export async function deleteUploads(
   for (let query: Record<string, string> | undefined = { uploads: '', prefix: folder + prefix }; query; ) {
     const page: UploadsPage = await calls.call({ method: 'GET', query }, readUploads);
     for (const { name, uploadId } of page.uploads) {
-      // Not every server looks at the prefix.
+      // Some servers ignore the prefix.
       if (!name.startsWith(folder + prefix)) continue;
       const object = name.slice(folder.length);
       if (await isAbandoned(object)) await deleteUpload(calls, object, uploadId);
@@ -105,7 +105,7 @@ export async function deleteUploads(
 
 interface UploadsPage {
   readonly uploads: readonly { readonly name: string; readonly uploadId: string }[];
-  /** What the request for the next page says besides; undefined at the end. */
+  /** The extra query parameters for the next page; undefined after the last. */
   readonly next: Readonly<Record<string, string>> | undefined;
 }
 

@@ -1,5 +1,4 @@
-// What a server says when it does not do what it was asked: which of its words mean that it may do so later, and what an error
-// tells of them.
+// S3 error responses: parses them, classifies them as transient or permanent, and turns them into errors.
 
 import { CairnError, type ErrorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,14 +8,14 @@ import { childrenNamed, parseXml, textOf, type XmlElement } from './xml.js';
 
 export interface Refusal {
   readonly status: number;
-  /** The server's name for it, such as `NoSuchKey`; empty where it gives none. */
+  /** The S3 error code, such as `NoSuchKey`; empty if there is none. */
   readonly reason: string;
   readonly message: string;
-  /** Where the bucket is, if that is the trouble. */
+  /** The bucket's region, if the response names it. */
   readonly region: string | undefined;
 }
 
-/** A refusal that stays one until somebody changes something. */
+/** A permanent error, which a retry will not fix. */
 export class RefusedCall extends CairnError {
   override readonly publicMessage: string;
 
@@ -36,7 +35,7 @@ export function isRefusal(error: unknown, reason: string): boolean {
 
 const codes: Readonly<Record<number, ErrorCode>> = { 501: 'unimplemented', 507: 'no_space' };
 
-/** Reasons that are worth another attempt, though their status says otherwise. */
+/** S3 error codes that are retried whatever their HTTP status. */
 const passing = new Set([
   'BadDigest',
   'ConditionalRequestConflict',
@@ -53,7 +52,7 @@ const passing = new Set([
   'XAmzContentSHA256Mismatch',
 ]);
 
-/** Undefined where the answer is a success. Some servers begin with that before they know, and put an error in the body. */
+/** Undefined for a successful response. Some servers send a success status early and then put an error in the body. */
 export function refusalIn({ status, headers, body }: HttpAnswer, isObject: boolean): Refusal | undefined {
   if (status < 300 && isObject) return undefined;
   const error = findError(body);
@@ -67,7 +66,7 @@ export function refusalIn({ status, headers, body }: HttpAnswer, isObject: boole
   };
 }
 
-/** The error of a refusal: a `FailedAttempt` where another attempt may succeed. */
+/** A `FailedAttempt` for a transient error, otherwise a `RefusedCall`. */
 export function refusalError(refusal: Refusal, { headers }: HttpAnswer): FailedAttempt | RefusedCall {
   const { status, reason } = refusal;
   const isPassing = passing.has(reason) || status === 408 || status === 429 || (status >= 500 && !(status in codes));
@@ -77,7 +76,7 @@ export function refusalError(refusal: Refusal, { headers }: HttpAnswer): FailedA
   return new FailedAttempt(message, { restMilliseconds: seconds > 0 ? 1000 * seconds : 0 });
 }
 
-/** On one line, and without what else the server tells: it may repeat parts of the request there. */
+/** One line, without the response's other fields, which may echo parts of the request. */
 function describeRefusal({ status, reason, message }: Refusal): string {
   const words = `${status} ${reason}${message === '' ? '' : `: ${message}`}`;
   return words
@@ -93,7 +92,7 @@ function findError(body: Uint8Array): XmlElement | undefined {
     const root = parseXml(text);
     return root.name === 'ErrorResponse' ? childrenNamed(root, 'Error')[0] : root.name === 'Error' ? root : undefined;
   } catch {
-    // A page for people, by something between us and the server.
+    // Probably an HTML error page from a proxy.
     return undefined;
   }
 }

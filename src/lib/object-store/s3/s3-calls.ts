@@ -1,5 +1,5 @@
-// Signed requests to one bucket, each repeated until it succeeds or its time is over. A clock that the server finds wrong is set
-// right, and keys that have ended are replaced. Errors name the bucket and its server, and never keys.
+// Signed requests to one bucket, retried until they succeed or time out. Corrects for clock skew and replaces expired
+// credentials. Errors name the bucket and its endpoint, but never credentials.
 
 import { createHash } from 'node:crypto';
 import type { Agent } from 'node:http';
@@ -21,14 +21,14 @@ export interface S3Deps extends AttemptDeps {
 
 export interface S3Request {
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE';
-  /** The object; the bucket itself if it is left out. */
+  /** The object's name; omitted for requests on the bucket itself. */
   readonly name?: string | undefined;
   readonly query?: Readonly<Record<string, string>> | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   readonly body?: HttpBody | undefined;
-  /** How long the answer may be, for the time that it may take. */
+  /** The maximum expected response size, which extends the timeout. */
   readonly answerBytes?: number | undefined;
-  /** A part of a large object: it has connections of its own. */
+  /** Whether this uploads a large object or a part of one. Such requests use a separate connection pool. */
   readonly isPart?: boolean | undefined;
 }
 
@@ -38,7 +38,7 @@ export class S3Calls {
   readonly #partAgent: Agent;
   readonly #underWay = new Set<AbortController>();
   #isClosed = false;
-  /** What must be added to our clock. */
+  /** The server's clock minus the local one, in milliseconds. */
   #clockOffset = 0;
 
   constructor(deps: S3Deps) {
@@ -54,14 +54,14 @@ export class S3Calls {
   }
 
   /**
-   * Returns what `accept` makes of a successful answer. A `FailedAttempt` that it throws has the request repeated. Fails with a
-   * `RefusedCall` when the server does not want to, and with `unavailable` when no attempt succeeded in time.
+   * Returns the result of `accept` for a successful response; if it throws a `FailedAttempt`, the request is retried.
+   * Fails with a `RefusedCall` on a permanent error, or with `unavailable` if no attempt succeeds in time.
    */
   async call<T>(request: S3Request, accept: (answer: HttpAnswer) => T, signal?: AbortSignal): Promise<T> {
     refuseWhenCanceled(signal);
     if (this.#isClosed) throw this.#closed();
     if (this.#underWay.size >= limits.objectCallsCountMax) {
-      throw new CairnError('overloaded', `${this.#place}: too many calls are under way`);
+      throw new CairnError('overloaded', `${this.#place}: too many requests are in flight`);
     }
     const ending = new AbortController();
     const cancel = () => ending.abort(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
@@ -69,12 +69,12 @@ export class S3Calls {
     this.#underWay.add(ending);
     const { body = [], answerBytes = 0 } = request;
     const stopTimer = this.#deps.clock.after(millisecondsFor(sizeOf(body) + answerBytes), () =>
-      ending.abort(new FailedAttempt('the answer takes too long')),
+      ending.abort(new FailedAttempt('the request timed out')),
     );
     try {
       const hash = await this.#hashBody(body);
       const attempt = (silence: number) => this.#attempt(request, hash, accept, silence, ending.signal);
-      // How long an answer is nobody knows, so it does not count: a small read would wait for minutes where nothing answers.
+      // Exclude the response size, which is only an upper bound: a small read would retry a dead server for minutes.
       return await repeatAttempts(this.#deps, ending.signal, attempt, millisecondsFor(sizeOf(body)));
     } catch (error) {
       throw this.#withPlace(error, request);
@@ -85,7 +85,7 @@ export class S3Calls {
     }
   }
 
-  /** Ends calls under way with `unavailable`. */
+  /** Fails the calls in flight with `unavailable`. */
   close(): void {
     this.#isClosed = true;
     for (const ending of this.#underWay) ending.abort(this.#closed());
@@ -143,17 +143,17 @@ export class S3Calls {
     throw isMended ? new FailedAttempt(error.message, { isRepeatedAtOnce: true }) : error;
   }
 
-  /** Takes the server's time if ours is wrong. Returns whether it was. */
+  /** Adopts the server's time if the local clock is skewed. Returns whether it was. */
   #setClock({ headers }: HttpAnswer): boolean {
     const theirs = parseTime(headers.date ?? '');
     const offset = theirs - this.#deps.clock.now();
-    // Not so if the server has told no time.
+    // False if the response has no date, since the offset is then NaN.
     const isWrong = Math.abs(offset - this.#clockOffset) > limits.objectClockSkewMilliseconds;
     if (isWrong) this.#clockOffset = offset;
     return isWrong;
   }
 
-  /** TLS protects the body by itself. Without it, the server checks what it received. */
+  /** TLS already protects the body. Without TLS, the server verifies this hash. */
   async #hashBody(body: HttpBody): Promise<string> {
     if (this.#deps.address.origin.protocol === 'https:') return 'UNSIGNED-PAYLOAD';
     const hash = createHash('sha256');
@@ -191,7 +191,7 @@ function pathOf(folder: string, { name, query }: S3Request): string {
   return query === undefined ? path : `${path}?${new URLSearchParams(query)}`;
 }
 
-/** As signatures want it: only letters, digits, `-`, `_`, `.`, `~` and `/` stay. */
+/** Encodes as Signature Version 4 requires: everything but letters, digits, `-`, `_`, `.`, `~` and `/`. */
 function encodePath(path: string): string {
   return encodeURIComponent(path)
     .replaceAll('%2F', '/')

@@ -1,5 +1,5 @@
-// Objects in a bucket of S3, or of any server that speaks like it. What is asked for is what all of them have: no conditions, no
-// versions, no checksums of S3's own.
+// An `ObjectStore` on S3 or a compatible server. It uses only features that all of them have: no conditional writes,
+// versioning or S3 checksums.
 
 import { createHash } from 'node:crypto';
 import { assert } from '../../../base/errors.js';
@@ -15,9 +15,9 @@ import { childrenNamed, encodeXml, textOf } from './xml.js';
 
 export class S3ObjectStore implements ObjectStore {
   readonly #calls: S3Calls;
-  /** Before the names of all objects. */
+  /** The prefix of all object names. */
   readonly #folder: string;
-  /** Some servers cannot delete many objects at once. */
+  /** Set if the server does not support batch deletes. */
   #deletesSingly = false;
 
   constructor(deps: S3Deps) {
@@ -104,7 +104,7 @@ export class S3ObjectStore implements ObjectStore {
 
 interface ListedPage {
   readonly objects: readonly StoredObject[];
-  /** Where the list goes on; undefined at its end. */
+  /** The continuation token; undefined after the last page. */
   readonly next: string | undefined;
 }
 
@@ -116,7 +116,7 @@ function readPage(answer: HttpAnswer): ListedPage {
     sizeBytes: Number(requireText(entry, 'Size')),
   }));
   return {
-    // People make folders by hand, which are objects without a name of their own.
+    // Skip the placeholder objects of manually created folders.
     objects: objects.filter(({ name }) => !name.endsWith('/')),
     next: textOf(page, 'IsTruncated') === 'true' ? requireText(page, 'NextContinuationToken') : undefined,
   };

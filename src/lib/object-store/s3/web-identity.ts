@@ -1,5 +1,5 @@
-// Keys for a token that somebody else has signed, such as the one that Kubernetes gives to a pod: the call AssumeRoleWithWebIdentity
-// of STS, which other object stores than Amazon's have, too.
+// Exchanges a web identity token, such as a Kubernetes service account token, for credentials through the STS call
+// AssumeRoleWithWebIdentity. Some S3-compatible stores support it too.
 
 import { parseTime } from '../../../base/clock.js';
 import { CairnError } from '../../../base/errors.js';
@@ -11,7 +11,7 @@ import { refusalError, refusalIn } from './refusal.js';
 import { parseXml, textOf, type XmlElement } from './xml.js';
 
 export interface WebIdentity {
-  /** The server that gives keys. */
+  /** The STS endpoint. */
   readonly origin: URL;
   readonly roleArn: string;
   readonly sessionName: string;
@@ -50,7 +50,7 @@ export async function assumeRole(
   } catch (cause) {
     const { message } = cause as Error;
     const code = cause instanceof FailedAttempt ? 'unavailable' : 'storage';
-    throw new CairnError(code, `no keys from ${origin.origin} for ${roleArn}: ${message}`, { cause });
+    throw new CairnError(code, `cannot get credentials from ${origin.origin} for ${roleArn}: ${message}`, { cause });
   } finally {
     agent.destroy();
   }
@@ -60,7 +60,7 @@ function readKeys(answer: XmlElement): AccessKeys {
   const found = find(answer, 'Credentials');
   const read = (name: string) => (found && textOf(found, name)?.trim()) || undefined;
   const [accessKeyId, secretAccessKey, sessionToken] = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(read);
-  if (accessKeyId === undefined || secretAccessKey === undefined) throw new FailedAttempt('the answer has no keys');
+  if (accessKeyId === undefined || secretAccessKey === undefined) throw new FailedAttempt('the response has no credentials');
   const end = parseTime(read('Expiration') ?? '');
   return { accessKeyId, secretAccessKey, sessionToken, endsAt: Number.isNaN(end) ? undefined : end };
 }

@@ -1,5 +1,5 @@
-// Reads the XML that S3's answers are made of: elements and text. Attributes, comments and instructions are skipped; definitions
-// of types, and with them entities of a document's own, are refused.
+// Parses the XML subset of S3 responses: elements and text. Skips attributes, comments and processing instructions.
+// Rejects DTDs, and with them custom entities.
 
 import { CairnError } from '../../../base/errors.js';
 
@@ -38,7 +38,7 @@ const entities = new Map([
   ['apos', "'"],
 ]);
 
-/** The root of a document. Fails with `invalid_argument` when the text is no well-formed XML of this kind. */
+/** Returns the root element. Fails with `invalid_argument` unless the text is well-formed XML of this subset. */
 export function parseXml(document: string): XmlElement {
   const root: OpenElement = { name: '', text: '', children: [] };
   const open = [root];
@@ -52,7 +52,7 @@ export function parseXml(document: string): XmlElement {
       inner.children.push(element);
       if (empty === '') open.push(element);
     } else if (closed !== undefined) {
-      if (open.length === 1 || withoutPrefix(closed) !== inner.name) throw malformed(`</${closed}> closes nothing`);
+      if (open.length === 1 || withoutPrefix(closed) !== inner.name) throw malformed(`unexpected closing tag </${closed}>`);
       open.pop();
     } else if (data !== undefined) {
       inner.text += data;
@@ -62,7 +62,7 @@ export function parseXml(document: string): XmlElement {
   }
   const [element, ...others] = root.children;
   if (end !== document.length || open.length > 1 || element === undefined || others.length > 0 || root.text.trim()) {
-    throw malformed('there is not one element, whole and alone');
+    throw malformed('expected exactly one complete root element');
   }
   return element;
 }
@@ -84,7 +84,7 @@ function decodeEntities(text: string): string {
   if (!text.includes('&')) return text;
   return text.replace(/&(?:#x([\da-f]{1,6});|#(\d{1,7});|(\w+);|)/gi, (_, hex, decimal, name) => {
     const character = name === undefined ? characterAt(Number(decimal ?? `0x${hex}`)) : entities.get(name);
-    if (character === undefined) throw malformed('an entity is unknown');
+    if (character === undefined) throw malformed('unknown entity');
     return character;
   });
 }
@@ -98,5 +98,5 @@ function withoutPrefix(name: string): string {
 }
 
 function malformed(reason: string): CairnError {
-  return new CairnError('invalid_argument', `not XML as S3 writes it: ${reason}`);
+  return new CairnError('invalid_argument', `invalid XML from S3: ${reason}`);
 }

@@ -1,13 +1,13 @@
-// Which page of which object lies in which slot of the cache's file. Slots are taken in the order of the file, so that the pages of
-// one fetch lie side by side; one that was read since the hand passed is left out once. Whoever has read a slot must ask whether it
-// still holds the same page.
+// Maps object pages to slots of the cache file, with CLOCK (second-chance) eviction. Slots are allocated in file order,
+// so the pages of one fetch are contiguous. A slot can be reused during a read, so the reader must check `holds`
+// afterwards.
 
-/** Slots by the number of the page. */
+/** Page number to slot. */
 export type ObjectPages = Map<number, number>;
 
 export class CacheSlots {
   readonly #objects = new Map<string, ObjectPages>();
-  /** For each slot, the object whose page it holds; undefined while it is written, or was never used. */
+  /** The object whose page each slot holds; undefined for a slot that is empty or being written. */
   readonly #owners: (string | undefined)[] = [];
   readonly #pages: Uint32Array;
   readonly #wasRead: Uint8Array;
@@ -26,8 +26,8 @@ export class CacheSlots {
     return slot;
   }
 
-  /** How many pages, from this one to before `endPage`, lie in slots that follow each other. */
-  countInRow(object: string, page: number, endPage: number): number {
+  /** How many pages of [page, endPage), from the first on, are in consecutive slots. */
+  countConsecutive(object: string, page: number, endPage: number): number {
     const first = this.find(object, page);
     if (first === undefined) return 0;
     let end = page + 1;
@@ -39,10 +39,10 @@ export class CacheSlots {
     return this.#objects.get(object)?.get(page) === slot;
   }
 
-  /** Takes so many slots in a row for pages that are about to be written; undefined where there are none. */
+  /** Allocates `count` consecutive slots for writing. Returns the first, or undefined if no such run is available. */
   take(count: number): number | undefined {
     if (count > this.#pages.length) return undefined;
-    // At most once around to let go of what was read, and once to take it.
+    // At most two revolutions: one clears the reference bits, the next allocates.
     for (let steps = 0; steps < 2 * this.#pages.length + count; steps++) {
       if (this.#hand + count > this.#pages.length) this.#hand = 0;
       const blocking = this.#findBlocking(this.#hand, count);
@@ -77,7 +77,7 @@ export class CacheSlots {
     this.#owners[slot] = undefined;
   }
 
-  /** The slots that `take` has given hold these pages from now on, or, without an object, nothing. */
+  /** Completes a `take`: assigns the slots to the object's pages, or leaves them empty if no object is given. */
   settle(first: number, count: number, object?: string, firstPage = 0): void {
     this.#isBusy.fill(0, first, first + count);
     if (object === undefined) return;

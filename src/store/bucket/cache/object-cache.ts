@@ -1,7 +1,6 @@
-// Reads objects by way of this machine's disk: what was fetched lately, or written here, need not be fetched again. An object never
-// changes, so nothing in the cache becomes wrong. It holds pages of `cachePageBytes` in one file, whose content ends with the
-// process. Of readers who want the same page at the same time one fetches it. Nothing here is checked: readers know the checksums of
-// what they read, and call `forget` when it is wrong.
+// A read cache of objects on the local disk, in pages of `cachePageBytes` in one file that does not survive a restart.
+// Objects are immutable, so entries never become stale. Concurrent readers of a page share one fetch. The cache
+// verifies nothing: readers check their own checksums and call `forget` on a mismatch.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -15,19 +14,19 @@ const { cachePageBytes: pageBytes } = limits;
 export interface ObjectCacheDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly fs: Pick<FileSystem, 'create' | 'remove'>;
-  /** The file, which no other process may use. */
+  /** The cache file. No other process may use it. */
   readonly path: string;
-  /** The most that the file takes up; 0: nothing is kept. */
+  /** The maximum size of the file; 0 disables caching. */
   readonly bytesMax: number;
 }
 
-/** Pages that one fetch brings, from the first on. */
+/** A run of pages fetched by one request. */
 interface Fetch {
   readonly firstPage: number;
   readonly bytes: Promise<Uint8Array>;
 }
 
-/** How many reads needed no request of their own to the object store, and how many did. */
+/** A hit is a read that sent no request of its own to the object store. */
 export interface CacheReads {
   readonly hits: number;
   readonly misses: number;
@@ -37,7 +36,7 @@ export class ObjectCache {
   readonly #deps: ObjectCacheDeps;
   readonly #file: OpenFile;
   readonly #slots: CacheSlots;
-  /** By object and page: what is on its way, or not written to the file yet. */
+  /** Pages that are being fetched or are not yet in the file, by object and page. */
   readonly #fetches = new Map<string, Map<number, Fetch>>();
   readonly #writes = new Set<Promise<void>>();
   readonly #reads = { hits: 0, misses: 0 };
@@ -55,12 +54,15 @@ export class ObjectCache {
     return new ObjectCache(deps, await deps.fs.create(deps.path));
   }
 
-  /** Since the start. */
+  /** Counted since startup. */
   get reads(): CacheReads {
     return this.#reads;
   }
 
-  /** The object as a file. Reading it fails with `not_found` when there is no such object. `isShared`: it has many blobs. */
+  /**
+   * Presents the object as a file. Reads fail with `not_found` if it does not exist. Set `isShared` for an object with
+   * many blobs: a miss then also fetches neighboring pages.
+   */
   fileOf(name: string, bytes: number, isShared: boolean): Pick<RecordSource['file'], 'path' | 'fd' | 'read'> {
     return { path: name, fd: -1, read: (target, position) => this.#read(name, bytes, isShared, target, position) };
   }
@@ -73,28 +75,26 @@ export class ObjectCache {
     const reads: Promise<void>[] = [];
     for (let at = position; at < end; ) {
       const page = Math.floor(at / pageBytes);
-      const pages = this.#slots.countInRow(name, page, Math.ceil(end / pageBytes));
+      const pages = this.#slots.countConsecutive(name, page, Math.ceil(end / pageBytes));
       const to = Math.min(end, (page + Math.max(pages, 1)) * pageBytes);
-      const collectable = target.subarray(at - position, to - position);
-      reads.push(
-        pages > 1 ? this.#readRow(name, bytes, collectable, at) : this.#readPage(name, bytes, collectable, at),
-      );
+      const piece = target.subarray(at - position, to - position);
+      reads.push(pages > 1 ? this.#readConsecutive(name, bytes, piece, at) : this.#readPage(name, bytes, piece, at));
       at = to;
     }
-    // Nobody may write to the target after this call.
+    // Wait for all reads even if one fails, so that none writes to `target` after this call.
     const outcomes = await Promise.allSettled(reads);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     return end - position;
   }
 
-  /** Fills the target from pages that lie side by side in the file. Each read costs more than the bytes it brings. */
-  async #readRow(name: string, bytes: number, target: Uint8Array, position: number): Promise<void> {
+  /** Fills the target from consecutive slots with a single read, since the cost per read exceeds that of the bytes. */
+  async #readConsecutive(name: string, bytes: number, target: Uint8Array, position: number): Promise<void> {
     const page = Math.floor(position / pageBytes);
     const endPage = Math.ceil((position + target.length) / pageBytes);
     const slot = this.#slots.find(name, page)!;
     const length = await this.#file.read(target, position + (slot - page) * pageBytes).catch(() => 0);
     const isSame =
-      this.#slots.holds(slot, name, page) && this.#slots.countInRow(name, page, endPage) === endPage - page;
+      this.#slots.holds(slot, name, page) && this.#slots.countConsecutive(name, page, endPage) === endPage - page;
     if (length === target.length && isSame) return;
     for (let at = 0; at < target.length; ) {
       const to = Math.min(target.length, at + pageBytes - ((position + at) % pageBytes));
@@ -103,7 +103,7 @@ export class ObjectCache {
     }
   }
 
-  /** Fills the target, which lies in one page. */
+  /** Fills a target that is within one page. */
   async #readPage(name: string, bytes: number, target: Uint8Array, position: number): Promise<void> {
     const page = Math.floor(position / pageBytes);
     const within = position - page * pageBytes;
@@ -124,7 +124,10 @@ export class ObjectCache {
     }
   }
 
-  /** Begins to fetch the pages of a range that are neither here nor on their way, those side by side together; false if there are none. */
+  /**
+   * Starts fetching the pages of a range that are neither cached nor in flight, one request per run. False if there are
+   * none.
+   */
   #fetchMissing(
     name: string,
     bytes: number,
@@ -160,18 +163,18 @@ export class ObjectCache {
     this.#expect(name, firstPage, endPage, bytes);
   }
 
-  /** Takes in an object that was just written here. */
+  /** Caches an object that this node has just written. */
   keep(name: string, bytes: Uint8Array): void {
     this.#expect(name, 0, Math.ceil(bytes.length / pageBytes), Promise.resolve(bytes));
   }
 
-  /** Answers with these pages until they are in the file, or have failed to come. */
+  /** Serves these pages from `bytes` until they are in the file or the fetch has failed. */
   #expect(name: string, firstPage: number, endPage: number, bytes: Promise<Uint8Array>): void {
     const fetch: Fetch = { firstPage, bytes };
     const pages = this.#fetches.get(name) ?? new Map<number, Fetch>();
     this.#fetches.set(name, pages);
     for (let page = firstPage; page < endPage; page++) pages.set(page, fetch);
-    // Not after `forget`.
+    // False after `forget`.
     const isExpected = () => pages.get(firstPage) === fetch && this.#fetches.get(name) === pages;
     const write = bytes
       .then((found) => this.#write(name, firstPage, endPage - firstPage, found, isExpected))
@@ -195,12 +198,12 @@ export class ObjectCache {
       isWritten = true;
     } finally {
       this.#writingBytes -= bytes.length;
-      // On a full disk the cache stays as it is.
+      // If the write failed, as on a full disk, the slots stay empty.
       this.#slots.settle(slot, pageCount, isWritten && isExpected() ? name : undefined, firstPage);
     }
   }
 
-  /** The next reader fetches the object anew. */
+  /** Invalidates the object, so that the next reader refetches it. */
   forget(name: string): void {
     this.#slots.forget(name);
     this.#fetches.delete(name);

@@ -1,23 +1,31 @@
-// What clients of this node use of the blobs, so that others can go. What they were promised has to outlive the node: when it stops, it
-// leaves that to the others, in an object of the bucket. After a node that has died, the others let nothing go for a while.
+// Tracks which blobs this node's clients use, for eviction. Leases must outlive the node, so on shutdown it hands them
+// to the other nodes in an object of the bucket. After a node crashes, the others suspend eviction for a while.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 
 export interface BlobUse {
-  /** Called before a client is told that the blob is there, or stored: from now on it stays for a while. */
+  /** Leases the blob. Called before a client learns that it exists or was stored. */
   want(hash: BlobHash): void;
-  /** Those that were used within so many seconds, or are still to stay. Asked when nobody can begin to want them. */
+  /**
+   * Returns the blobs that are leased or were used in the last `seconds`. Called once no new lease can be granted on
+   * them.
+   */
   findUsed(blobs: readonly BlobHash[], seconds: number): readonly BlobHash[];
-  /** Called before this node answers clients. `isKnown`: other nodes mind what was promised before it started. */
+  /**
+   * Called before this node serves clients. `isKnown`: other nodes already honor the leases granted before it started.
+   */
   begin(isKnown: boolean): void;
-  /** Another node is gone. Nobody knows what its clients count on, until the returned function is called with what it has left. */
+  /**
+   * Reports that another node's session has ended. Its leases are unknown until the returned function gets its
+   * hand-over.
+   */
   onNodeGone(): (left: Uint8Array) => void;
-  /** What the others have to mind when this node stops. Undefined if it does not know all of it itself. */
+  /** Encodes the leases to hand over at shutdown. Undefined if this node does not know all of them. */
   leave(): Uint8Array | undefined;
 }
 
-/** Nobody relies on what this process says. */
+/** For a process that has no clients. */
 export const noUse: BlobUse = {
   want() {},
   findUsed: () => [],
@@ -26,13 +34,13 @@ export const noUse: BlobUse = {
   leave: () => undefined,
 };
 
-/** There is one object for each session that has left something, until its successors have read it. */
-export const leftUseFolder = 'promises/';
-export const leftUseName = (session: string): string => leftUseFolder + session;
+/** Holds one hand-over object per ended session, until the other nodes have read it. */
+export const leaseHandOverFolder = 'promises/';
+export const leaseHandOverName = (session: string): string => leaseHandOverFolder + session;
 
-/** Never rejects: what cannot be read was not left. */
-export async function inheritUse(use: BlobUse, objects: Pick<ObjectStore, 'get'>, session: string): Promise<void> {
+/** Takes over the leases of an ended session. Never rejects: an unreadable hand-over counts as absent. */
+export async function inheritLeases(use: BlobUse, objects: Pick<ObjectStore, 'get'>, session: string): Promise<void> {
   const inherit = use.onNodeGone();
-  const left = await objects.get(leftUseName(session)).catch(() => undefined);
+  const left = await objects.get(leaseHandOverName(session)).catch(() => undefined);
   if (left !== undefined) inherit(left);
 }

@@ -1,6 +1,7 @@
-// Objects that are needed no more. They are deleted when no node may still read what was named before: every node says with its
-// heartbeat how far back it reads. What a pack has taken the place of is noted in the metadata until then. Other objects are forgotten
-// when a process ends, and found among the leftovers of its session.
+// Deletes dead objects once no node can still be reading them. Each heartbeat carries the node's read watermark, the
+// oldest revision it may read; an object is deleted when all watermarks have reached the revision at which it died.
+// Objects replaced by a pack are listed in the metadata until then. Others are tracked in memory only; after a crash,
+// orphan collection finds them.
 
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -8,19 +9,19 @@ import { prefixRange, textKey } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
 import { beatPrefix, decodeNumber, nameAfter, replacedPrefix } from '../format/commit-log-rows.js';
 import { sessionOf } from '../format/log-names.js';
-import type { SharedOrder } from '../log/commit-log.js';
+import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 
-export interface GarbageDeps {
+export interface DeadObjectsDeps {
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'delete'>;
-  readonly order: Pick<SharedOrder, 'looksAfter'>;
+  readonly commitLog: Pick<CommitLog, 'maintains'>;
   readonly fence: Pick<GenerationFence, 'confirmDeletion'>;
 }
 
 interface Discarded {
   readonly names: readonly string[];
-  /** From this revision on nobody finds them any more. */
+  /** The revision from which no row points to them. */
   readonly revision: number;
 }
 
@@ -33,11 +34,11 @@ export function decodeReplaced({ value }: Pick<KeyValue, 'value'>): string[] {
   return new TextDecoder().decode(value).split('\n');
 }
 
-export class Garbage {
-  readonly #deps: GarbageDeps;
+export class DeadObjects {
+  readonly #deps: DeadObjectsDeps;
   #discarded: Discarded[] = [];
 
-  constructor(deps: GarbageDeps) {
+  constructor(deps: DeadObjectsDeps) {
     this.#deps = deps;
   }
 
@@ -47,22 +48,22 @@ export class Garbage {
     }
   }
 
-  /** Whether all is deleted that was discarded here, or replaced on any node, up to this revision. */
+  /** Whether every object is deleted that was discarded here, or replaced on any node, up to this revision. */
   async isCleanUpTo(revision: number): Promise<boolean> {
     const { items, more } = await this.#deps.kv.range(prefixRange(textKey(replacedPrefix)), { keysOnly: true });
     return !more && [...items, ...this.#discarded].every((each) => each.revision > revision);
   }
 
-  /** Deletes what nobody reads any more. `ofAll`: also what other nodes look after. */
+  /** Deletes the objects below all read watermarks. `ofAll` includes those that other nodes maintain. */
   async clean({ ofAll = false } = {}): Promise<void> {
-    const { kv, objects, order, fence } = this.#deps;
+    const { kv, objects, commitLog, fence } = this.#deps;
     const page = await kv.range(prefixRange(textKey(replacedPrefix)), { limit: limits.kvOperationsCountMax });
     const replaced = page.items.filter(
-      ({ key }) => ofAll || order.looksAfter(sessionOf(nameAfter(replacedPrefix, key))),
+      ({ key }) => ofAll || commitLog.maintains(sessionOf(nameAfter(replacedPrefix, key))),
     );
     if (replaced.length + this.#discarded.length === 0) return;
     const { items } = await kv.range(prefixRange(textKey(beatPrefix)));
-    // A session that began later has never known older objects.
+    // A session never reads objects that died before it began.
     const read = items.map(({ value, createRevision }) => Math.max(decodeNumber(value), createRevision));
     const oldest = Math.min(...read);
     const isFree = ({ revision }: { readonly revision: number }) => revision <= oldest;

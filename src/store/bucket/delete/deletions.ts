@@ -1,4 +1,5 @@
-// Deletes blobs for callers of this node. What is asked for while a removal goes on waits, and goes together.
+// Runs this node's deletions through the two-phase delete. Requests that arrive during one round are batched into the
+// next.
 
 import { Batcher, type Queued } from '../../../base/async/batcher.js';
 import type { DeleteOptions } from '../../../base/blob-store.js';
@@ -6,24 +7,24 @@ import type { DeletionCause } from '../../../base/deletion-cause.js';
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import { unlessNote } from '../../cas/rows/table-slot.js';
-import type { RemovalTerms } from '../format/commit-log-rows.js';
-import type { SharedOrder } from '../log/commit-log.js';
+import type { DeleteTerms } from '../format/commit-log-rows.js';
+import type { CommitLog } from '../log/commit-log.js';
 import type { ObjectRows } from '../log/object-rows.js';
-import type { Garbage } from './dead-objects.js';
-import type { OpenRemoval, Removals } from './two-phase-delete.js';
+import type { DeadObjects } from './dead-objects.js';
+import type { OpenDelete, TwoPhaseDelete } from './two-phase-delete.js';
 
 type Deletion = Queued<{ readonly hashes: readonly BlobHash[]; readonly options: DeleteOptions }, boolean[]>;
 
 export interface DeletionsDeps {
-  readonly order: SharedOrder;
+  readonly commitLog: CommitLog;
   readonly rows: ObjectRows;
-  readonly removals: Removals;
-  readonly garbage: Garbage;
-  /** See `findOwnObject`. */
-  readonly ownObjectOf: (hash: BlobHash) => Promise<string | undefined>;
+  readonly twoPhaseDelete: TwoPhaseDelete;
+  readonly deadObjects: DeadObjects;
+  /** See `findLargeObject`. */
+  readonly largeObjectOf: (hash: BlobHash) => Promise<string | undefined>;
 }
 
-/** Blobs that count as missing for whoever would rely on them; see `SharedBlobs` in `retain/`. */
+/** Blobs that are prepared for deletion; see `SharedBlobs` in `store/gc/`. */
 export interface PreparedDelete {
   readonly blobs: BlobHash[];
   end(unneeded: readonly BlobHash[]): Promise<{ readonly deleted: BlobHash[]; readonly spared: BlobHash[] }>;
@@ -48,66 +49,71 @@ export class Deletions {
     return this.#batcher.add({ hashes, options });
   }
 
-  /** Returns what was there, by `hashKey`. */
+  /** Returns the `hashKey`s of the blobs that existed. */
   async #deleteAll(batch: readonly Deletion[]): Promise<Set<string>> {
-    const { order, removals } = this.#deps;
+    const { commitLog, twoPhaseDelete } = this.#deps;
     const { collectableOnly = false, isHeld } = batch[0]!.request.options;
-    await order.catchUp();
+    await commitLog.catchUp();
     const wanted = new Map(batch.flatMap(({ request }) => request.hashes.map((hash) => [hashKey(hash), hash])));
-    const present = [...wanted.values()].filter((hash) => this.#isThere(hash, collectableOnly));
+    const present = [...wanted.values()].filter((hash) => this.#isPresent(hash, collectableOnly));
     const deleted = new Set<string>();
     for (let at = 0; at < present.length; at += limits.bucketDeleteBatchCountMax) {
       const step = present.slice(at, at + limits.bucketDeleteBatchCountMax);
-      const removal = await removals.begin({ kind: collectableOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
-      const going = step.filter((hash) => removal.has(hash) && this.#isThere(hash, collectableOnly) && !isHeld?.(hash));
-      for (const hash of await this.#end(removal, going)) deleted.add(hashKey(hash));
+      const pending = await twoPhaseDelete.prepare({ kind: collectableOnly ? 'parts' : 'all', unusedSeconds: 0 }, step);
+      const candidates = step.filter(
+        (hash) => pending.has(hash) && this.#isPresent(hash, collectableOnly) && !isHeld?.(hash),
+      );
+      for (const hash of await this.#end(pending, candidates)) deleted.add(hashKey(hash));
     }
     return deleted;
   }
 
-  /** Returns what was deleted. */
-  async #end(removal: OpenRemoval, going: readonly BlobHash[]): Promise<BlobHash[]> {
-    const { order, garbage, ownObjectOf } = this.#deps;
-    /** By `hashKey`. If one is not found, it is when its session is over. */
-    const own = new Map<string, string>();
-    for (const hash of going) {
-      const object = await ownObjectOf(hash).catch(() => undefined);
-      if (object !== undefined) own.set(hashKey(hash), object);
+  /** Commits the delete and discards the blobs' large objects. Returns the deleted blobs. */
+  async #end(pending: OpenDelete, candidates: readonly BlobHash[]): Promise<BlobHash[]> {
+    const { commitLog, deadObjects, largeObjectOf } = this.#deps;
+    /** By `hashKey`. Orphan collection finds any object whose lookup fails, once its session has ended. */
+    const largeObjects = new Map<string, string>();
+    for (const hash of candidates) {
+      const object = await largeObjectOf(hash).catch(() => undefined);
+      if (object !== undefined) largeObjects.set(hashKey(hash), object);
     }
-    const deleted = await removal.end(going);
-    const objects = deleted.flatMap((hash) => own.get(hashKey(hash)) ?? []);
-    garbage.add(objects, order.applied);
+    const deleted = await pending.end(candidates);
+    const objects = deleted.flatMap((hash) => largeObjects.get(hashKey(hash)) ?? []);
+    deadObjects.add(objects, commitLog.applied);
     return deleted;
   }
 
-  #isThere(hash: BlobHash, collectableOnly: boolean): boolean {
+  #isPresent(hash: BlobHash, collectableOnly: boolean): boolean {
     const row = unlessNote(this.#deps.rows.catalog.find(hash));
     return row !== undefined && (!collectableOnly || row.collectable === true);
   }
 
-  /** Has blobs count as missing for everybody who would rely on them, on all nodes, until `end`. Leaves out what the cause is not about. */
+  /**
+   * Prepares a delete: until `end`, no node lets a client rely on the blobs. Skips blobs that the cause does not apply
+   * to.
+   */
   async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete> {
-    const { order, rows } = this.#deps;
-    await order.catchUp();
-    const isOrdered = cause === 'ordered';
-    const mayGo = (hash: BlobHash) => {
+    const { commitLog, rows } = this.#deps;
+    await commitLog.catchUp();
+    const isExplicit = cause === 'ordered';
+    const isEligible = (hash: BlobHash) => {
       const row = unlessNote(rows.catalog.find(hash));
-      // Parts go because nothing needs them, and others because nobody uses them.
-      return row !== undefined && (isOrdered || (row.collectable === true) === (cause === 'unneeded'));
+      // GC deletes only collectable blobs; eviction only standalone ones.
+      return row !== undefined && (isExplicit || (row.collectable === true) === (cause === 'unneeded'));
     };
-    const present = blobs.filter(mayGo);
+    const present = blobs.filter(isEligible);
     if (present.length === 0) return { blobs: [], end: async () => ({ deleted: [], spared: [] }) };
-    const wereThere = new Set(present.map(hashKey));
-    const removal = await this.#deps.removals.begin(termsOf(cause), present);
+    const existed = new Set(present.map(hashKey));
+    const pending = await this.#deps.twoPhaseDelete.prepare(termsOf(cause), present);
     return {
-      // Who has ordered it is told of each blob that somebody is storing.
-      blobs: present.filter((hash) => isOrdered || removal.has(hash)),
+      // An explicit delete also lists blobs that a vote excluded, so that its caller learns that they were retained.
+      blobs: present.filter((hash) => isExplicit || pending.has(hash)),
       end: async (unneeded) => {
-        const going = unneeded.filter((hash) => removal.has(hash) && mayGo(hash));
-        const deleted = await this.#end(removal, going);
+        const candidates = unneeded.filter((hash) => pending.has(hash) && isEligible(hash));
+        const deleted = await this.#end(pending, candidates);
         const gone = new Set(deleted.map(hashKey));
-        const isSpared = (key: string) => wereThere.has(key) && !gone.has(key);
-        return { deleted, spared: unneeded.filter((hash) => isSpared(hashKey(hash))) };
+        const isRetained = (key: string) => existed.has(key) && !gone.has(key);
+        return { deleted, spared: unneeded.filter((hash) => isRetained(hashKey(hash))) };
       },
     };
   }
@@ -121,7 +127,7 @@ function sameKind(queue: readonly Deletion[]): Deletion[] {
   return isAlike(first) ? queue.filter(isAlike) : [first];
 }
 
-function termsOf(cause: DeletionCause): RemovalTerms {
+function termsOf(cause: DeletionCause): DeleteTerms {
   if (typeof cause === 'object') return { kind: 'unused', unusedSeconds: Math.max(0, cause.unusedSeconds) };
   return { kind: cause === 'ordered' ? 'ordered' : 'parts', unusedSeconds: 0 };
 }

@@ -1,8 +1,14 @@
-// Deletes blobs that several nodes share. The removal is announced; from then on nobody is told that the blobs are there who would rely
-// on it, and nobody stores them. Each node that answers questions agrees, and names the blobs that its clients count on. Then one
-// commit deletes the others, and ends the removal. A node that is alone needs nobody's consent, as long as no other begins to answer.
+// Two-phase delete of blobs that several nodes share. It ensures that no node tells a client that a blob exists after
+// another node has deleted it.
+//   1. Prepare: the initiator writes a pending delete to the commit log. A node that has applied it neither stores the
+//      blobs nor lets a client rely on them.
+//   2. Vote: every ready session replies with the blobs that its clients rely on, which are retained.
+//   3. Commit: one transaction deletes the rest and removes the pending delete. Abort only removes the pending delete.
+// A node that is alone skips the first two steps, on condition that the roster of ready sessions is unchanged at the
+// commit.
 //
-// To find out which parts are needed takes time. Whoever wants one of them meanwhile need not wait: it is taken out of the removal.
+// Marking reachable blobs takes time, so a client that wants a prepared blob need not wait for it: the blob is
+// withdrawn from the delete.
 
 import { type BlobHash, hashKey } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -11,198 +17,213 @@ import { prefixRange, present, textKey } from '../../../meta/keys.js';
 import type { Compare, Operation } from '../../../meta/kv.js';
 import {
   consentKey,
-  encodeRemoval,
+  type DeleteTerms,
+  encodePendingDelete,
   orderPrefix,
-  type RemovalTerms,
-  removalKey,
+  pendingDeleteKey,
   rosterKey,
 } from '../format/commit-log-rows.js';
-import type { SharedOrder } from '../log/commit-log.js';
+import type { CommitLog } from '../log/commit-log.js';
 import type { CommitWriter } from '../log/commit-writer.js';
-import type { Concerned, Removal } from '../log/pending-deletes.js';
-import type { OwnChanges } from '../log/session-changes.js';
+import type { Access, PendingDelete } from '../log/pending-deletes.js';
+import type { SessionChanges } from '../log/session-changes.js';
 
-export interface RemovalsDeps {
-  readonly order: SharedOrder;
-  readonly changes: OwnChanges;
+export interface TwoPhaseDeleteDeps {
+  readonly commitLog: CommitLog;
+  readonly changes: SessionChanges;
   readonly writer: CommitWriter;
   readonly session: string;
-  /** Whether this node is storing the blob just now. */
+  /** Whether this node is storing the blob right now. */
   readonly isStoring: (hash: BlobHash) => boolean;
-  /** Those of the parts that clients of this node count on. Asked when nobody can begin to any more. */
-  readonly findHeld: (parts: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
-  /** Those of the blobs that clients of this node have used within so many seconds, or were told to count on. */
+  /** Returns the collectable blobs that this node's clients hold. Called once no new hold can be taken on them. */
+  readonly findHeld: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>;
+  /** Returns the blobs that this node's clients have leased, or used in the last `seconds`. */
   readonly findUsed: (blobs: readonly BlobHash[], seconds: number) => readonly BlobHash[];
 }
 
-/** Blobs that are held back until `end`, which must be called. */
-export interface OpenRemoval {
-  /** Whether the blob may still go. */
+/** A prepared delete. Its blobs are blocked until `end`, which must be called. */
+export interface OpenDelete {
+  /** Whether the blob may still be deleted. */
   has(hash: BlobHash): boolean;
-  /** Deletes these, as far as they may go, and spares the others. Returns what was there, and is deleted. */
-  end(going: readonly BlobHash[]): Promise<BlobHash[]>;
+  /**
+   * Commits the delete of those of these blobs that `has` allows, and retains the rest. Returns the blobs it deleted.
+   */
+  end(candidates: readonly BlobHash[]): Promise<BlobHash[]>;
 }
 
 const revisionIs = (key: Uint8Array, value: number): Compare => ({ key, target: 'revision', is: '=', value });
 
-export class Removals {
-  readonly #deps: RemovalsDeps;
+export class TwoPhaseDelete {
+  readonly #deps: TwoPhaseDeleteDeps;
   #count = 0;
 
-  constructor(deps: RemovalsDeps) {
+  constructor(deps: TwoPhaseDeleteDeps) {
     this.#deps = deps;
   }
 
-  /** Answers another node's removal, whose blobs are held back already. Never rejects. */
-  async consent({ id, terms, blobs }: Removal): Promise<void> {
-    const { order, changes, session } = this.#deps;
-    while (order.leaving.get(id) !== undefined) {
+  /** Votes on another node's pending delete, whose blobs are already blocked here. Never rejects. */
+  async vote({ id, terms, blobs }: PendingDelete): Promise<void> {
+    const { commitLog, changes, session } = this.#deps;
+    while (commitLog.pendingDeletes.get(id) !== undefined) {
       try {
-        const kept = await this.#countedOn(terms, [...blobs.values()]);
+        const retained = await this.#findRetained(terms, [...blobs.values()]);
         await changes.make({
-          compares: [present(removalKey(id))],
-          success: [{ kind: 'put', key: consentKey(id, session), value: Buffer.concat(kept) }],
+          compares: [present(pendingDeleteKey(id))],
+          success: [{ kind: 'put', key: consentKey(id, session), value: Buffer.concat(retained) }],
         });
         return;
       } catch (error) {
-        // The metadata is away, or this session is over.
-        if (errorCode(error) !== 'unavailable' || order.isOver) return;
+        // Retry only while the metadata is unavailable and this session lasts.
+        if (errorCode(error) !== 'unavailable' || commitLog.isOver) return;
       }
     }
   }
 
-  async #countedOn({ kind, unusedSeconds }: RemovalTerms, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
+  async #findRetained({ kind, unusedSeconds }: DeleteTerms, hashes: readonly BlobHash[]): Promise<BlobHash[]> {
     if (kind === 'all') return [];
     const stored = hashes.filter(this.#deps.isStoring);
     if (kind === 'unused') return [...stored, ...this.#deps.findUsed(hashes, unusedSeconds)];
     return kind === 'ordered' ? stored : [...stored, ...(await this.#deps.findHeld(hashes))];
   }
 
-  /** For somebody who wants these blobs to stay, or to read them: resolves when no removal holds them back any more. */
-  async awaitRelease(hashes: readonly BlobHash[], from: Concerned): Promise<void> {
-    const { order } = this.#deps;
-    for (const removal of order.leaving.holding(hashes, from)) {
-      if (removal.terms.kind !== 'all') await this.#takeOut(removal, hashes);
+  /**
+   * Resolves when no pending delete blocks this kind of access to the blobs. Withdraws them from deletes that allow it.
+   */
+  async awaitRelease(hashes: readonly BlobHash[], from: Access): Promise<void> {
+    const { commitLog } = this.#deps;
+    for (const pending of commitLog.pendingDeletes.blocking(hashes, from)) {
+      if (pending.terms.kind !== 'all') await this.#withdrawBlobs(pending, hashes);
     }
-    const isReleased = () => order.leaving.holding(hashes, from).length === 0;
-    await order.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
+    const isReleased = () => commitLog.pendingDeletes.blocking(hashes, from).length === 0;
+    await commitLog.until(isReleased, limits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
-  async #takeOut(removal: Removal, hashes: readonly BlobHash[]): Promise<void> {
+  async #withdrawBlobs(pending: PendingDelete, hashes: readonly BlobHash[]): Promise<void> {
     const { changes, session } = this.#deps;
-    const { id, terms, blobs, revision } = removal;
-    // This node's own removals have an entry for this node alone, and one for all; the first decides.
-    const isOwn = id.includes(`${session}/`);
-    if (isOwn && removal.isDecided) return;
+    const { id, terms, blobs, revision } = pending;
+    // This node's own deletes have a local entry and one in the commit log. The local entry is authoritative.
+    const isLocal = id.includes(`${session}/`);
+    if (isLocal && pending.isDecided) return;
     const left = new Map(blobs);
     for (const hash of hashes) left.delete(hashKey(hash));
-    if (isOwn) {
-      removal.blobs = left;
+    if (isLocal) {
+      pending.blobs = left;
       return;
     }
-    const value = encodeRemoval(terms, [...left.values()]);
-    // If another node has changed it meanwhile, the caller looks again.
+    const value = encodePendingDelete(terms, [...left.values()]);
+    // Compare-and-swap: if another node has changed the row, the caller checks again.
     await changes.make({
-      compares: [revisionIs(removalKey(id), revision)],
-      success: [{ kind: 'put', key: removalKey(id), value }],
+      compares: [revisionIs(pendingDeleteKey(id), revision)],
+      success: [{ kind: 'put', key: pendingDeleteKey(id), value }],
     });
   }
 
-  /** Fails with `unavailable` when a node does not agree in time. */
-  async begin(terms: RemovalTerms, hashes: readonly BlobHash[]): Promise<OpenRemoval> {
-    const { order, session } = this.#deps;
+  /** Prepares a delete and collects the votes. Fails with `unavailable` if a node does not vote in time. */
+  async prepare(terms: DeleteTerms, hashes: readonly BlobHash[]): Promise<OpenDelete> {
+    const { commitLog, session } = this.#deps;
     const id = `${session}/${++this.#count}`;
-    const own = order.leaving.begin({ id: `own/${id}`, terms }, hashes);
-    const roster = order.ready.every((name) => name === session) ? order.rosterRevision : undefined;
+    const local = commitLog.pendingDeletes.begin({ id: `own/${id}`, terms }, hashes);
+    const roster = commitLog.ready.every((name) => name === session) ? commitLog.rosterRevision : undefined;
     try {
-      if (roster === undefined) await this.#announce(id, own);
-      for (const hash of await this.#countedOn(terms, hashes)) own.blobs.delete(hashKey(hash));
+      if (roster === undefined) await this.#announce(id, local);
+      for (const hash of await this.#findRetained(terms, hashes)) local.blobs.delete(hashKey(hash));
       return {
-        has: (hash) => own.blobs.has(hashKey(hash)),
-        end: (going) => this.#end(id, own, roster, going).finally(() => order.endOwnRemoval(own.id)),
+        has: (hash) => local.blobs.has(hashKey(hash)),
+        end: (candidates) => this.#end(id, local, roster, candidates).finally(() => commitLog.endLocalDelete(local.id)),
       };
     } catch (error) {
-      order.endOwnRemoval(own.id);
-      if (roster === undefined) void this.#withdraw(id);
+      commitLog.endLocalDelete(local.id);
+      if (roster === undefined) void this.#abort(id);
       throw error;
     }
   }
 
-  /** If it fails, `#withdraw` must follow. */
-  async #announce(id: string, own: Removal): Promise<void> {
-    const { order, changes } = this.#deps;
-    const value = encodeRemoval(own.terms, [...own.blobs.values()]);
-    await changes.make({ success: [{ kind: 'put', key: removalKey(id), value }] });
-    const isAgreed = () => order.leaving.get(id)?.awaited.size === 0;
-    await order.until(isAgreed, limits.bucketPendingDeleteTimeoutMilliseconds);
+  /** Publishes the pending delete and waits for all votes. On failure the caller must call `#abort`. */
+  async #announce(id: string, local: PendingDelete): Promise<void> {
+    const { commitLog, changes } = this.#deps;
+    const value = encodePendingDelete(local.terms, [...local.blobs.values()]);
+    await changes.make({ success: [{ kind: 'put', key: pendingDeleteKey(id), value }] });
+    const hasAllVotes = () => commitLog.pendingDeletes.get(id)?.awaited.size === 0;
+    await commitLog.until(hasAllVotes, limits.bucketPendingDeleteTimeoutMilliseconds);
   }
 
-  /** Lets go of the blobs, on all nodes. What this session has tried before has happened by then, or never will. Never rejects. */
-  async #withdraw(id: string): Promise<void> {
-    const { order, changes } = this.#deps;
-    while (!order.isOver) {
-      const isDone = await changes.make({ success: endOfRemoval(id) }).then(
+  /**
+   * Unblocks the blobs on all nodes. By then, this session's earlier changes have taken effect or never will. Never
+   * rejects.
+   */
+  async #abort(id: string): Promise<void> {
+    const { commitLog, changes } = this.#deps;
+    while (!commitLog.isOver) {
+      const isDone = await changes.make({ success: endOfDelete(id) }).then(
         () => true,
         () => false,
       );
       if (isDone) return;
-      // The metadata may refuse all changes at once, as when it is full.
-      await order.until(() => false, limits.bucketRetryMilliseconds.most).catch(() => {});
+      // Pause, since the metadata may refuse every change immediately, as when it is full.
+      await commitLog.until(() => false, limits.bucketRetryMilliseconds.most).catch(() => {});
     }
   }
 
-  async #end(id: string, own: Removal, roster: number | undefined, going: readonly BlobHash[]): Promise<BlobHash[]> {
+  async #end(
+    id: string,
+    local: PendingDelete,
+    roster: number | undefined,
+    candidates: readonly BlobHash[],
+  ): Promise<BlobHash[]> {
     if (roster !== undefined) {
-      const deleted = await this.#commit(own, own, going, { compares: [revisionIs(rosterKey, roster)], success: [] });
+      const deleted = await this.#commit(local, local, candidates, {
+        compares: [revisionIs(rosterKey, roster)],
+        success: [],
+      });
       if (deleted !== undefined) return deleted;
-      // Another node answers questions by now.
-      own.isDecided = false;
+      // Another session has become ready, so votes are needed after all.
+      local.isDecided = false;
     }
-    const { order } = this.#deps;
+    const { commitLog } = this.#deps;
     try {
-      if (roster !== undefined) await this.#announce(id, own);
+      if (roster !== undefined) await this.#announce(id, local);
       for (;;) {
-        const announced = order.leaving.get(id);
+        const announced = commitLog.pendingDeletes.get(id);
         if (announced === undefined) break;
         const { revision } = announced;
-        const compares = [revisionIs(removalKey(id), revision)];
-        const deleted = await this.#commit(own, announced, going, { compares, success: endOfRemoval(id) });
+        const compares = [revisionIs(pendingDeleteKey(id), revision)];
+        const deleted = await this.#commit(local, announced, candidates, { compares, success: endOfDelete(id) });
         if (deleted !== undefined) return deleted;
-        // Another node has taken out a blob.
-        await order.until(() => order.leaving.get(id)?.revision !== revision);
+        // Another node has withdrawn a blob.
+        await commitLog.until(() => commitLog.pendingDeletes.get(id)?.revision !== revision);
       }
     } catch (error) {
-      void this.#withdraw(id);
+      void this.#abort(id);
       throw error;
     }
-    throw new CairnError('unavailable', 'the deletion was broken off: try again');
+    throw new CairnError('unavailable', 'the deletion was interrupted; try again');
   }
 
-  /** Deletes what neither this node nor the others want to stay. Undefined if a compare did not hold. */
+  /** Deletes the candidates that no node has retained or withdrawn. Undefined if a compare failed. */
   async #commit(
-    own: Removal,
-    announced: Removal,
-    going: readonly BlobHash[],
+    local: PendingDelete,
+    announced: PendingDelete,
+    candidates: readonly BlobHash[],
     change: { readonly compares: readonly Compare[]; readonly success: readonly Operation[] },
   ): Promise<BlobHash[] | undefined> {
     const { writer, changes } = this.#deps;
-    // From this step on it is too late to take one out.
-    own.isDecided = true;
+    // From here on, no blob can be withdrawn.
+    local.isDecided = true;
     announced.isDecided = true;
-    const left = going.filter((hash) => own.blobs.has(hashKey(hash)) && announced.blobs.has(hashKey(hash)));
+    const left = candidates.filter((hash) => local.blobs.has(hashKey(hash)) && announced.blobs.has(hashKey(hash)));
     if (left.length === 0) {
       if (change.success.length > 0 && !(await changes.make(change))) return undefined;
       return [];
     }
     const items = left.map((hash) => ({ entry: { kind: 'deleted', hash } as const }));
-    const wereThere = await writer.commit(items, change);
-    return wereThere && left.filter((_, i) => wereThere[i]);
+    const existed = await writer.commit(items, change);
+    return existed && left.filter((_, i) => existed[i]);
   }
 }
 
-function endOfRemoval(id: string): Operation[] {
+function endOfDelete(id: string): Operation[] {
   return [
-    { kind: 'delete', range: { start: removalKey(id) } },
+    { kind: 'delete', range: { start: pendingDeleteKey(id) } },
     { kind: 'delete', range: prefixRange(textKey(`${orderPrefix}said/${id}/`)) },
   ];
 }

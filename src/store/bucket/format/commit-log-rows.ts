@@ -1,54 +1,54 @@
-// The rows of the metadata that give the objects of a bucket their order (docs/FORMATS.md, "The order of a bucket"): their
-// keys and their values. A session is one run of one node. Its name is random, and never used again.
+// Keys and values of the metadata rows that form a bucket's commit log (docs/reference/formats.md). A session is one
+// run of one node. Its name is random and never reused.
 
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { textKey } from '../../../meta/keys.js';
 import type { KeyValue } from '../../../meta/kv.js';
 
-/** Which bucket belongs to this metadata. */
+/** The id of the bucket that belongs to this metadata. */
 export const storeIdKey: Uint8Array = textKey('bucket/id');
 /** The recent generations of this metadata. */
 export const generationKey: Uint8Array = textKey('bucket/generation');
-/** Present if a session was ended for its silence since the last generation began. */
+/** Present if a session has timed out since the last generation began. */
 export const timedOutKey: Uint8Array = textKey('bucket/timed-out');
-/** Whatever all nodes follow begins so. */
+/** The prefix that all nodes watch. */
 export const orderPrefix = 'bucket/order/';
-/** Written with every change that nobody may overlook. */
+/** Written with every change that a linearizable read must see; `CommitLog.catchUp` waits for its revision. */
 export const headKey: Uint8Array = textKey(`${orderPrefix}head`);
-/** Written whenever a session begins to answer questions. */
+/** Written whenever a session becomes ready. */
 export const rosterKey: Uint8Array = textKey(`${orderPrefix}roster`);
-/** How far each session has come, and that it is alive. */
+/** Each session's heartbeat. The value is its read watermark. */
 export const beatPrefix = 'bucket/beat/';
 
 export const sessionsPrefix = `${orderPrefix}session/`;
 export const sessionKey = (session: string): Uint8Array => textKey(sessionsPrefix + session);
 export const beatKey = (session: string): Uint8Array => textKey(beatPrefix + session);
-/** The number of the last change that a session has made. It stays when the session is over. */
+/** The sequence number of each session's last change. The row outlives the session. */
 export const lastChangePrefix = 'bucket/last/';
 export const lastChangeKey = (session: string): Uint8Array => textKey(lastChangePrefix + session);
-/** The objects whose place a pack has taken, until they are deleted. */
+/** The objects that a pack has replaced, until they are deleted. */
 export const replacedPrefix = 'bucket/replaced/';
 export const replacedKey = (pack: string): Uint8Array => textKey(replacedPrefix + pack);
-/** Since when all blobs have been checked, in milliseconds of Unix time. */
+/** The start of the last complete scrub, in Unix milliseconds. */
 export const checkedKey: Uint8Array = textKey(`${orderPrefix}checked`);
-/** How far the bucket and the metadata differ, if they do. */
+/** Present while the bucket and the metadata differ; see `Difference`. */
 export const differenceKey: Uint8Array = textKey(`${orderPrefix}difference`);
 export const objectKey = (name: string): Uint8Array => textKey(orderPrefix + name);
-/** All removals that a session has announced. */
-export const removalsPrefix = (session: string): string => `${orderPrefix}leave/${session}/`;
-/** What the others have said to these. */
-export const consentsPrefix = (session: string): string => `${orderPrefix}said/${session}/`;
-export const removalKey = (id: string): Uint8Array => textKey(`${orderPrefix}leave/${id}`);
-export const consentKey = (removal: string, session: string): Uint8Array =>
-  textKey(`${orderPrefix}said/${removal}/${session}`);
+/** The pending deletes that a session has prepared. */
+export const pendingDeletesPrefix = (session: string): string => `${orderPrefix}leave/${session}/`;
+/** The votes on those deletes. */
+export const votesPrefix = (session: string): string => `${orderPrefix}said/${session}/`;
+export const pendingDeleteKey = (id: string): Uint8Array => textKey(`${orderPrefix}leave/${id}`);
+export const consentKey = (pending: string, session: string): Uint8Array =>
+  textKey(`${orderPrefix}said/${pending}/${session}`);
 
-/** What a key below `orderPrefix` is about. */
-export type OrderKey =
+/** A parsed key below `commitLogPrefix`. */
+export type CommitLogKey =
   | { readonly kind: 'object'; readonly name: string }
   | { readonly kind: 'session'; readonly session: string }
-  | { readonly kind: 'removal'; readonly id: string }
-  | { readonly kind: 'consent'; readonly removal: string; readonly session: string }
+  | { readonly kind: 'pendingDelete'; readonly id: string }
+  | { readonly kind: 'vote'; readonly pending: string; readonly session: string }
   | { readonly kind: 'roster' | 'head' | 'difference' | 'checked' };
 
 const decoder = new TextDecoder();
@@ -59,13 +59,13 @@ export function nameAfter(prefix: string, key: Uint8Array): string {
 }
 
 /** Undefined for a key that this version does not know. */
-export function parseOrderKey(key: Uint8Array): OrderKey | undefined {
+export function parseCommitLogKey(key: Uint8Array): CommitLogKey | undefined {
   const name = nameAfter(orderPrefix, key);
   const [kind, ...rest] = name.split('/') as [string, ...string[]];
   if (kind === 'log') return { kind: 'object', name };
   if (kind === 'session') return { kind, session: rest[0]! };
-  if (kind === 'leave') return { kind: 'removal', id: rest.join('/') };
-  if (kind === 'said') return { kind: 'consent', removal: `${rest[0]}/${rest[1]}`, session: rest[2]! };
+  if (kind === 'leave') return { kind: 'pendingDelete', id: rest.join('/') };
+  if (kind === 'said') return { kind: 'vote', pending: `${rest[0]}/${rest[1]}`, session: rest[2]! };
   return kind === 'roster' || kind === 'head' || kind === 'difference' || kind === 'checked' ? { kind } : undefined;
 }
 
@@ -81,13 +81,13 @@ export function decodeNumber(value: Uint8Array): number {
   return Number(Buffer.from(value).readBigUInt64BE());
 }
 
-/** `loading`: it does not answer questions yet, so nobody has to ask it before something is deleted. */
+/** A `loading` session serves no requests yet, so it has no vote on deletes. */
 export type SessionState = 'loading' | 'ready';
 
 export interface Session {
   readonly state: SessionState;
   readonly node: string;
-  /** It has no clients, and only looks after the bucket. */
+  /** A guest has no clients and only does maintenance. */
   readonly isGuest: boolean;
 }
 
@@ -101,11 +101,11 @@ export function decodeSession(value: Uint8Array): Session {
   return { state, node, isGuest: role === 'guest' };
 }
 
-/** Objects that only one of the two knows, where both should know the same. */
+/** Counts of objects on which the bucket and the metadata disagree. */
 export interface Difference {
-  /** In the bucket, and forgotten by the metadata, which was restored from an older backup. */
+  /** In the bucket but unknown to the metadata, which was restored from an older backup. */
   readonly forgotten: number;
-  /** Named by the metadata, and not in the bucket. */
+  /** Registered in the metadata but absent from the bucket. */
   readonly missing: number;
 }
 
@@ -119,15 +119,15 @@ export function decodeDifference(value: Uint8Array): Difference {
   return { forgotten: decodeNumber(value.subarray(0, 8)), missing: decodeNumber(value.subarray(8)) };
 }
 
-/** An object of the log, as its row describes it. */
+/** The row that registers a log object in the metadata. */
 export interface ObjectRow {
   readonly name: string;
   readonly bytes: number;
-  /** What the object begins with: its contents. */
+  /** The length of the object's first record, its table of contents. */
   readonly contentsBytes: number;
-  /** The contents themselves, where they are short. */
+  /** A copy of that record, if it is short or the bucket refused the object. */
   readonly contents: Uint8Array | undefined;
-  /** Took the place of other objects, whose blobs it has as they were at this revision. */
+  /** For a pack: the revision as of which it holds the blobs of the objects it replaces. */
   readonly packedAt: number | undefined;
 }
 
@@ -159,42 +159,44 @@ export function decodeObjectRow(name: string, { value }: Pick<KeyValue, 'value'>
 }
 
 /**
- * `all`: these blobs go, whatever they are. `parts`: those that are parts, and that nobody counts on: each node says which of them
- * its clients do. `ordered`: those that somebody wants to go, unless something needs them: each node says which of them it is storing.
- * `unused`: those that nobody has used for so many seconds, as each node knows it of its clients.
+ * What a pending delete removes, and what each node's vote retains:
+ * - `all`: any blob; votes retain nothing.
+ * - `parts`: unreachable collectable blobs; votes retain those that are held or being stored.
+ * - `ordered`: an explicit delete of unreferenced blobs; votes retain those being stored.
+ * - `unused`: eviction; votes retain those that are leased, being stored, or were used within `unusedSeconds`.
  */
-type RemovalKind = 'all' | 'parts' | 'ordered' | 'unused';
+type DeleteKind = 'all' | 'parts' | 'ordered' | 'unused';
 
-const removalKinds: readonly RemovalKind[] = ['all', 'parts', 'ordered', 'unused'];
+const deleteKinds: readonly DeleteKind[] = ['all', 'parts', 'ordered', 'unused'];
 
-export interface RemovalTerms {
-  readonly kind: RemovalKind;
-  /** 0 for other kinds than `unused`. */
+export interface DeleteTerms {
+  readonly kind: DeleteKind;
+  /** 0 unless the kind is `unused`. */
   readonly unusedSeconds: number;
 }
 
-const removalTermsBytes = 5;
+const deleteTermsBytes = 5;
 
-export function encodeRemoval({ kind, unusedSeconds }: RemovalTerms, hashes: readonly BlobHash[]): Uint8Array {
-  const value = Buffer.alloc(removalTermsBytes + hashLength * hashes.length);
-  value[0] = removalKinds.indexOf(kind);
+export function encodePendingDelete({ kind, unusedSeconds }: DeleteTerms, hashes: readonly BlobHash[]): Uint8Array {
+  const value = Buffer.alloc(deleteTermsBytes + hashLength * hashes.length);
+  value[0] = deleteKinds.indexOf(kind);
   value.writeUInt32BE(unusedSeconds, 1);
-  for (const [i, hash] of hashes.entries()) value.set(hash, removalTermsBytes + hashLength * i);
+  for (const [i, hash] of hashes.entries()) value.set(hash, deleteTermsBytes + hashLength * i);
   return value;
 }
 
-export function decodeRemoval(value: Uint8Array): { readonly terms: RemovalTerms; readonly hashes: BlobHash[] } {
-  const kind = removalKinds[value[0] ?? removalKinds.length];
-  if (kind === undefined || value.length % hashLength !== removalTermsBytes) throw damaged('removal');
+export function decodePendingDelete(value: Uint8Array): { readonly terms: DeleteTerms; readonly hashes: BlobHash[] } {
+  const kind = deleteKinds[value[0] ?? deleteKinds.length];
+  if (kind === undefined || value.length % hashLength !== deleteTermsBytes) throw damaged('pending delete');
   const unusedSeconds = Buffer.from(value.buffer, value.byteOffset, value.byteLength).readUInt32BE(1);
-  const count = (value.length - removalTermsBytes) / hashLength;
+  const count = (value.length - deleteTermsBytes) / hashLength;
   const hashAt = (i: number) => {
-    const at = removalTermsBytes + hashLength * i;
+    const at = deleteTermsBytes + hashLength * i;
     return toHash(value.slice(at, at + hashLength));
   };
   return { terms: { kind, unusedSeconds }, hashes: Array.from({ length: count }, (_, i) => hashAt(i)) };
 }
 
 function damaged(what: string): CairnError {
-  return new CairnError('corrupt', `the metadata holds a ${what} of the bucket that cannot be read`);
+  return new CairnError('corrupt', `the metadata has an unreadable ${what} row for the bucket`);
 }

@@ -1,6 +1,7 @@
-// The generation of the metadata, which the bucket remembers (docs/FORMATS.md, "Generations"). The metadata records each new generation
-// first, and the bucket gets an object of that name afterwards. So the bucket never has a generation that its own metadata does not
-// know. Metadata that was restored, wiped or copied meets generations that it has never recorded.
+// Generations are fencing tokens for the metadata, stored in the bucket (docs/reference/formats.md). The metadata
+// records each new generation first, and the bucket gets an object of that name afterwards. So the bucket never has a
+// generation that its own metadata does not know, while restored, wiped or copied metadata finds generations that it
+// never recorded.
 
 import { limits } from '../../../base/limits.js';
 import { type Random, uniqueName } from '../../../base/random.js';
@@ -23,13 +24,13 @@ export interface GenerationsDeps {
   readonly signal: AbortSignal;
 }
 
-/** The metadata and the bucket, compared at one time. All names are those of objects. */
+/** One comparison of the metadata's generations with the bucket's. All entries are object names. */
 export interface Comparison {
   /** The recent generations of the metadata, the newest last. */
   readonly recorded: readonly string[];
   /** The generations and probes in the bucket. */
   readonly listed: readonly string[];
-  /** Generations in the bucket that this metadata has never had. */
+  /** Generations in the bucket that this metadata never recorded. */
   readonly foreign: readonly string[];
   /** Holds until the metadata records another generation. */
   readonly isUnchanged: Compare;
@@ -63,14 +64,14 @@ export class Generations {
     return (await read(name)) !== undefined && (await read(name + probeSuffix)) === undefined;
   }
 
-  /** Asks every running server with one of these generations to begin a new one, and so to show that it is there. */
+  /** Asks every running server that has one of these generations to prove that it is alive by starting a new one. */
   async probe({ recorded, foreign }: Comparison): Promise<void> {
     for (const name of [...recorded.slice(-1), ...foreign]) await this.store(name + probeSuffix);
   }
 
   /**
-   * Has the metadata record a generation after all others, which takes the place of the foreign ones. The caller must `store` it.
-   * Undefined if another server has recorded one since the comparison.
+   * Records a new generation in the metadata, numbered above all others and superseding the foreign ones. The caller
+   * must `store` it. Undefined if another server has recorded one since the comparison.
    */
   async record({ recorded, listed, foreign, isUnchanged }: Comparison): Promise<string | undefined> {
     const { kv, objects, random } = this.#deps;
@@ -78,11 +79,11 @@ export class Generations {
     if (obsolete.length > 0) await objects.delete(obsolete);
     const number = 1 + Math.max(0, ...[...recorded, ...foreign].map(numberOf));
     const name = `${folder}${number}-${uniqueName(random).slice(0, 16)}`;
-    const kept = foreign.length > 0 ? [] : recorded.slice(1 - limits.bucketGenerationsCountMax);
+    const retained = foreign.length > 0 ? [] : recorded.slice(1 - limits.bucketGenerationsCountMax);
     const { succeeded } = await kv.txn({
       compares: [isUnchanged],
       success: [
-        { kind: 'put', key: generationKey, value: textKey([...kept, name].join('\n')) },
+        { kind: 'put', key: generationKey, value: textKey([...retained, name].join('\n')) },
         { kind: 'delete', range: { start: timedOutKey } },
       ],
     });

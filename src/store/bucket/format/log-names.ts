@@ -1,5 +1,5 @@
-// Names of the objects of the log: `log/SESSION/N-CHANGES`, with `pN` for packs. CHANGES is how many changes of the session the metadata
-// had taken when the object was made. So a list of names alone tells whether metadata was restored that is older than the bucket.
+// Names of log objects: `log/SESSION/N-CHANGES`, with `pN` for packs. CHANGES counts the session's confirmed metadata
+// changes at the time of writing, so a listing alone reveals metadata that is older than the bucket.
 
 export const logFolder = 'log/';
 
@@ -7,7 +7,7 @@ export function logName(session: string, number: string, changes: number): strin
   return `${logFolder}${session}/${number}-${changes}`;
 }
 
-/** Of an object of the log, or one that has a blob alone. */
+/** The session that wrote a log object or a large object. */
 export function sessionOf(name: string): string {
   return name.split('/')[1]!;
 }

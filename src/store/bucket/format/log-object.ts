@@ -1,6 +1,7 @@
-// Objects of the log: what one commit has written, or one pack has gathered. An object is a run of the log's records (see
-// `log/record.ts`), with its own name as their salt. The first record lists all others, and what has no record of its own, such
-// as deletions: so whoever follows the log reads no more than that. `docs/FORMATS.md` has the bytes.
+// The format of log objects, each written by one commit or one pack (docs/reference/formats.md). An object is a
+// sequence of records (see `lib/log/record.ts`), salted with its name. The first record is the table of contents. It
+// lists all other records and the entries that have none, such as deletions, so a node that follows the log reads only
+// that record.
 
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -16,26 +17,26 @@ import {
   recordHeaderBytes,
 } from '../../../lib/log/record.js';
 
-/** What one object says about one blob, or note. */
+/** One entry in a table of contents, about a blob or a key record. */
 export type Entry =
   | {
-      /** `own`: the record only refers to an object that holds this blob alone. `note`: the hash is the key of a note. */
-      readonly kind: 'packed' | 'own' | 'note';
+      /** `large`: the record only points to a large object. `keyRecord`: the hash is the record's key. */
+      readonly kind: 'packed' | 'large' | 'keyRecord';
       readonly hash: BlobHash;
       readonly size: number;
       readonly collectable: true | undefined;
-      /** Where the record begins. */
+      /** The record's offset in the object. */
       readonly offset: number;
     }
   | {
       readonly kind: 'deleted';
       readonly hash: BlobHash;
-      /** In packs: up to which revision the order was known to whoever has deleted the blob. */
+      /** In packs: the last revision that the deleting node had applied. */
       readonly knowing?: number | undefined;
     }
-  /** The copy at this place is damaged. */
+  /** Marks the copy at this location as damaged. */
   | { readonly kind: 'damaged'; readonly hash: BlobHash; readonly object: string; readonly offset: number }
-  /** In packs: the blob lies elsewhere, and is this. Earlier entries, which have said it, are gone. */
+  /** In packs: the current flags of a blob stored in another object. Replaces the entries that had set them. */
   | {
       readonly kind: 'elsewhere';
       readonly hash: BlobHash;
@@ -43,27 +44,27 @@ export type Entry =
       readonly damaged: true | undefined;
     };
 
-/** One with a record of its own. */
+/** An entry that has a record in the object. */
 export type PlacedEntry = Extract<Entry, { readonly size: number }>;
 
 type Unplaced<T> = T extends PlacedEntry ? Omit<T, 'offset'> : T;
 
 export interface LogItem {
   readonly entry: Unplaced<Entry>;
-  /** Of a blob, or a note. */
+  /** Present for a blob or a key record. */
   readonly record?: NewRecord | undefined;
 }
 
 export interface ObjectHead {
-  /** The writer knew all changes up to this revision. Of a pack: it has the blobs as they were then. */
+  /** The last revision that the writer had applied. A pack holds its blobs as of that revision. */
   readonly revision: number;
-  /** Objects whose place it takes; none for a commit. */
+  /** The objects that a pack replaces; empty for a commit. */
   readonly replaces: readonly string[];
 }
 
 export interface EncodedObject {
   readonly bytes: Uint8Array;
-  /** The first record. */
+  /** The first record: the table of contents. */
   readonly contents: Uint8Array;
 }
 
@@ -71,16 +72,16 @@ const contentsType = 8;
 const contentsVersion = 1;
 const metaBytes = 16;
 const entryBytes = 48;
-const kinds: readonly Entry['kind'][] = ['packed', 'own', 'deleted', 'damaged', 'elsewhere', 'note'];
-const placedKinds: readonly (Entry['kind'] | undefined)[] = ['packed', 'own', 'note'];
-const partFlag = 1;
+const kinds: readonly Entry['kind'][] = ['packed', 'large', 'deleted', 'damaged', 'elsewhere', 'keyRecord'];
+const placedKinds: readonly (Entry['kind'] | undefined)[] = ['packed', 'large', 'keyRecord'];
+const collectableFlag = 1;
 const damagedFlag = 2;
 
 export function isPlaced(entry: Entry): entry is PlacedEntry {
   return 'size' in entry;
 }
 
-/** What the checksums of an object's records are continued from. */
+/** The initial value of the checksums of an object's records. */
 export function objectChecksum(name: string): number {
   return checksumOfSalt(Buffer.from(name));
 }
@@ -91,7 +92,7 @@ export function itemBytes({ record }: LogItem): number {
 }
 
 export function encodeLogObject(name: string, head: ObjectHead, items: readonly LogItem[]): EncodedObject {
-  // Behind the entries stand the names of objects: those that it replaces, and those with damaged copies.
+  // The entries are followed by object names: the replaced objects, then those with damaged copies.
   const names = [...head.replaces];
   const indexOf = (object: string): number => {
     const at = names.indexOf(object);
@@ -114,7 +115,7 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
     payload.set(entry.hash, at);
     payload[at + 38] = kinds.indexOf(entry.kind);
     payload[at + 39] =
-      ('collectable' in entry && entry.collectable ? partFlag : 0) |
+      ('collectable' in entry && entry.collectable ? collectableFlag : 0) |
       (entry.kind === 'elsewhere' && entry.damaged ? damagedFlag : 0);
     const number = entry.kind === 'deleted' ? entry.knowing : 'size' in entry ? entry.size : undefined;
     payload.writeUIntLE(number ?? 0, at + 32, 6);
@@ -138,14 +139,14 @@ export function encodeLogObject(name: string, head: ObjectHead, items: readonly 
   return { bytes, contents: bytes.subarray(0, contentsBytes) };
 }
 
-/** How long the first record is of an object that begins so. `corrupt` if that cannot be found out. */
+/** The length of the table of contents, given the object's first bytes. Throws `corrupt` if they are not its header. */
 export function contentsBytesOf(name: string, start: Uint8Array): number {
   const header = decodeRecordHeader(start, 0);
   if (header?.type === contentsType) return recordBytes(header.metaBytes, header.payloadBytes);
-  throw new CairnError('corrupt', `${name} does not begin with its contents`);
+  throw new CairnError('corrupt', `${name} does not start with a valid table of contents`);
 }
 
-/** Which blobs an object of the log has, and what else it says. */
+/** The decoded table of contents of a log object. */
 export class Contents implements ObjectHead {
   readonly revision: number;
   readonly replaces: readonly string[];
@@ -153,7 +154,7 @@ export class Contents implements ObjectHead {
   readonly #payload: Buffer;
   readonly #names: readonly string[];
 
-  /** `bytes` begins as the object of this name does. Throws `corrupt` unless its first record is there, and whole. */
+  /** `bytes` is a prefix of the object. Throws `corrupt` unless it contains an intact first record. */
   constructor(name: string, bytes: Uint8Array) {
     const header = decodeRecordHeader(bytes, 0);
     const headBytes = header && recordHeadBytes(header.metaBytes, header.payloadBytes);
@@ -164,7 +165,7 @@ export class Contents implements ObjectHead {
       bytes.length < headBytes + header.payloadBytes ||
       !headIsValid(bytes.subarray(0, headBytes), objectChecksum(name), 0)
     ) {
-      throw new CairnError('corrupt', `${name} does not begin with its contents`);
+      throw new CairnError('corrupt', `${name} does not start with a valid table of contents`);
     }
     if (header.version !== contentsVersion) {
       throw new CairnError('failed_precondition', `${name} was written by a newer Cairn`);
@@ -180,7 +181,7 @@ export class Contents implements ObjectHead {
     this.replaces = this.#names.slice(0, meta.readUInt32LE(12));
   }
 
-  /** How many entries are about blobs that the object does not have: they were deleted, or lie elsewhere. */
+  /** The number of remarks: entries without a record in this object (`deleted`, `damaged` and `elsewhere`). */
   get remarksCount(): number {
     let count = 0;
     for (let i = 0; i < this.count; i++) {
@@ -195,15 +196,15 @@ export class Contents implements ObjectHead {
 
   #entry(at: number): Entry {
     const bytes = this.#payload;
-    // Copied, so that a row does not hold all of them.
+    // Copied, so that a retained hash does not pin the whole payload.
     const hash = toHash(new Uint8Array(bytes.subarray(at, at + hashLength)));
     const kind = kinds[bytes[at + 38]!];
-    const collectable = (bytes[at + 39]! & partFlag) !== 0 || undefined;
+    const collectable = (bytes[at + 39]! & collectableFlag) !== 0 || undefined;
     const offset = bytes.readUInt32LE(at + 40);
     switch (kind) {
       case 'packed':
-      case 'own':
-      case 'note':
+      case 'large':
+      case 'keyRecord':
         return { kind, hash, size: bytes.readUIntLE(at + 32, 6), collectable, offset };
       case 'deleted':
         return { kind, hash, knowing: bytes.readUIntLE(at + 32, 6) || undefined };
@@ -212,7 +213,7 @@ export class Contents implements ObjectHead {
       case 'elsewhere':
         return { kind, hash, collectable, damaged: (bytes[at + 39]! & damagedFlag) !== 0 || undefined };
       default:
-        throw new CairnError('failed_precondition', 'an object of the log says what only a newer Cairn understands');
+        throw new CairnError('failed_precondition', 'a log object has an entry that only a newer Cairn can read');
     }
   }
 }

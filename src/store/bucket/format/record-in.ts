@@ -1,4 +1,4 @@
-// Reads one record out of the bytes of a whole object.
+// Decodes and verifies one record of an object that is in memory.
 
 import { verifyBlocks } from '../../../lib/log/block-checksums.js';
 import {
@@ -10,7 +10,7 @@ import {
 } from '../../../lib/log/record.js';
 import { objectChecksum } from './log-object.js';
 
-/** A view of the bytes; undefined if the record is damaged, or there is none at the offset. */
+/** The result is a view of `bytes`. Undefined if there is no intact record at the offset. */
 export function recordIn(bytes: Uint8Array, offset: number, object: string): NewRecord | undefined {
   const header = decodeRecordHeader(bytes, offset);
   if (header === undefined) return undefined;

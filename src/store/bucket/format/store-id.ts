@@ -1,5 +1,5 @@
-// Sees to it that a bucket and the metadata that orders its objects belong together. Both have the same id. A bucket whose metadata is
-// another, or lost, is refused before anything in it is touched.
+// Pairs a bucket with its metadata by a store id that both hold. A bucket whose metadata is different or lost is
+// refused before anything in it is changed.
 
 import { CairnError } from '../../../base/errors.js';
 import { type Random, uniqueName } from '../../../base/random.js';
@@ -17,11 +17,11 @@ export interface StoreIdDeps {
   readonly objects: Pick<ObjectStore, 'get' | 'put' | 'list'>;
   readonly report: StoreReport;
   readonly random: Random;
-  /** Metadata that knows of no bucket takes this one, with all that it has: somebody is going to rebuild it. */
+  /** Lets metadata without a store id adopt a bucket that has data, ahead of a rebuild. */
   readonly takesBucket?: boolean | undefined;
 }
 
-/** Makes the bucket a store if neither it nor the metadata knows of one. `failed_precondition` if they do not belong together. */
+/** Initializes a new store if neither side has an id. Fails with `failed_precondition` if they do not match. */
 export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   const { kv, objects, random, report, takesBucket = false } = deps;
   const found = await readBucketId(objects);
@@ -31,7 +31,7 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
       throw new CairnError(
         'failed_precondition',
         `the bucket has blobs that this metadata does not know (store ${found ?? 'unknown'}): use the metadata that they were stored with, ` +
-          'or another folder; if that metadata is lost, `cairn rebuild` makes it anew from the bucket',
+          'or another folder; if that metadata is lost, run `cairn rebuild` to recreate it from the bucket',
       );
     }
     await kv.txn({
@@ -45,7 +45,7 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
   if (found !== undefined) {
     throw new CairnError(
       'failed_precondition',
-      `the bucket has the blobs of another store (${found}, not ${id}): name the one that belongs to this metadata`,
+      `the bucket has the blobs of another store (${found}, not ${id}): specify the bucket that belongs to this metadata`,
     );
   }
   const hasObjects = (await kv.range(prefixRange(textKey(`${orderPrefix}log/`)), { limit: 1 })).items.length > 0;
@@ -54,19 +54,19 @@ export async function ensureStoreId(deps: StoreIdDeps): Promise<string> {
     await write();
     return id;
   }
-  // Sessions have random names, so one that both know identifies the bucket as well as its id does.
+  // Session names are random, so a session known to both sides identifies the bucket as well as its id does.
   if (!(await findSession(objects, async (session) => (await kv.get(lastChangeKey(session))) !== undefined))) {
     throw new CairnError(
       'failed_precondition',
-      `the bucket has none of the objects that this metadata names (store ${id}): check its name and prefix`,
+      `the bucket has none of the objects that this metadata lists (store ${id}): check its name and prefix`,
     );
   }
   report('error', `the bucket has lost its object ${storeObject}: remove any lifecycle rule that expires objects`, {});
-  await write().catch((err: unknown) => report('warn', `the object ${storeObject} was not written again`, { err }));
+  await write().catch((err: unknown) => report('warn', `rewriting the object ${storeObject} failed`, { err }));
   return id;
 }
 
-/** Whether the log has an object of a session that passes the test. */
+/** Whether any log object was written by a session that passes the test. */
 async function findSession(
   objects: Pick<ObjectStore, 'list'>,
   test: (session: string) => Promise<boolean>,
@@ -80,10 +80,10 @@ async function findSession(
   return false;
 }
 
-/** `failed_precondition` if the blobs that this metadata speaks of are in a bucket. For nodes that would not look there. */
+/** For nodes without a bucket. Fails with `failed_precondition` if this metadata belongs to one. */
 export async function refuseWithoutBucket(kv: Pick<KvStore, 'get'>): Promise<void> {
   if ((await kv.get(storeIdKey)) === undefined) return;
-  const message = 'this metadata belongs to blobs in an object store: say which with --store';
+  const message = 'this metadata belongs to blobs in an object store: specify it with --store';
   throw new CairnError('failed_precondition', message);
 }
 
@@ -94,7 +94,7 @@ async function readBucketId(objects: Pick<ObjectStore, 'get'>): Promise<string |
   const [, id, format] =
     /^CAIRN bucket\nstore ([0-9a-f]{32})\nformat (\d+)\n/.exec(Buffer.from(bytes).toString()) ?? [];
   if (id === undefined)
-    throw new CairnError('failed_precondition', `the bucket has a ${storeObject} that is not Cairn's`);
+    throw new CairnError('failed_precondition', `the bucket has an object ${storeObject} that Cairn did not write`);
   if (format !== '1') throw new CairnError('failed_precondition', 'the bucket was written by a newer Cairn');
   return id;
 }

@@ -1,5 +1,6 @@
-// Follows the one order in which all nodes see the objects of the log, the removals of blobs, and each other. Each revision of the
-// metadata is applied in one step. Contents of objects are fetched ahead, and applied in their turn.
+// Follows the commit log: the total order, given by metadata revisions, in which all nodes see log objects, pending
+// deletes and sessions. Each revision is applied atomically. Tables of contents are prefetched, and applied in revision
+// order.
 
 import { backoff } from '../../../base/async/backoff.js';
 import { Listeners } from '../../../base/async/listeners.js';
@@ -17,59 +18,59 @@ import {
   decodeDifference,
   decodeNumber,
   decodeObjectRow,
-  decodeRemoval,
+  decodePendingDelete,
   decodeSession,
   headKey,
   noDifference,
   type ObjectRow,
   objectKey,
   orderPrefix,
-  parseOrderKey,
+  parseCommitLogKey,
   type Session,
   sessionKey,
 } from '../format/commit-log-rows.js';
 import { Contents, encodeLogObject } from '../format/log-object.js';
 import type { ObjectRows } from './object-rows.js';
-import { LeavingBlobs, type Removal } from './pending-deletes.js';
+import { type PendingDelete, PendingDeletes } from './pending-deletes.js';
 
-/** Waits for an object of this node to get its place in the order. */
-export interface ObjectWitness {
+/** Observes the commit of an object that this node wrote. */
+export interface CommitObserver {
   readonly contents: Uint8Array;
   /** See `ObjectRows.commit`. */
-  onEntry(wasThere: boolean): void;
-  /** All entries have been told. */
+  onEntry(wasPresent: boolean): void;
+  /** Called after the last `onEntry`. */
   onApplied(): void;
 }
 
-export interface SharedOrderDeps {
+export interface CommitLogDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'watch'>;
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly rows: ObjectRows;
-  /** This node's. */
+  /** This node's session. */
   readonly session: string;
-  /** Called in the same step in which the blobs of another node's removal begin to leave, if this node has to agree. */
-  readonly onRemoval: (removal: Removal) => void;
-  /** Called when a session is over that had clients. */
+  /** Called when another node's delete needs this node's vote, synchronously with blocking its blobs. */
+  readonly onPrepared: (pending: PendingDelete) => void;
+  /** Called when a session other than a guest's ends. */
   readonly onEnded: (session: string) => void;
-  /** Called once when this session cannot go on: others take it for dead, or the order cannot be followed any more. */
+  /** Called when this session must end: it has expired, or the log can no longer be followed. */
   readonly onOver: (reason: unknown) => void;
-  /** Told why the order cannot be followed at present. */
+  /** Called with each transient failure to follow the log. */
   readonly onTrouble: (error: unknown) => void;
 }
 
 const range = prefixRange(textKey(orderPrefix));
 
-export class SharedOrder {
-  readonly leaving = new LeavingBlobs();
-  readonly #deps: SharedOrderDeps;
+export class CommitLog {
+  readonly pendingDeletes = new PendingDeletes();
+  readonly #deps: CommitLogDeps;
   readonly #sessions = new Map<string, Session>();
-  readonly #witnesses = new Map<string, ObjectWitness>();
-  /** Objects that are named, and could not be read. This node does not know what they say. */
+  readonly #observers = new Map<string, CommitObserver>();
+  /** Registered objects that could not be read, so their entries are unknown to this node. */
   readonly #lost = new Map<string, ObjectRow>();
-  /** Rows point into objects that are gone. */
-  #isMistaken = false;
+  /** Set when rows are found to point into objects that no longer exist. */
+  #hasStaleRows = false;
   readonly #listeners = new Listeners();
   readonly #stopping = new AbortController();
   #applied = 0;
@@ -78,11 +79,11 @@ export class SharedOrder {
   #checkedSince = 0;
   #endedCount = 0;
   #following: Promise<void> | undefined;
-  /** A question for the head of the order that is on its way, and the next one, which more callers may share. */
-  #asking: Promise<unknown> = Promise.resolve();
-  #nextQuestion: Promise<void> | undefined;
+  /** The read of the head key that is in flight, and the next one, which concurrent callers share. */
+  #headRead: Promise<unknown> = Promise.resolve();
+  #nextHeadRead: Promise<void> | undefined;
 
-  constructor(deps: SharedOrderDeps) {
+  constructor(deps: CommitLogDeps) {
     this.#deps = deps;
   }
 
@@ -91,22 +92,22 @@ export class SharedOrder {
     return this.#applied;
   }
 
-  /** The sessions that answer questions. */
+  /** The sessions that serve requests. */
   get ready(): string[] {
     return [...this.#sessions].flatMap(([session, { state }]) => (state === 'ready' ? [session] : []));
   }
 
-  /** Those that have clients. */
+  /** The ready sessions that are not guests. */
   get servers(): string[] {
     return this.ready.filter((session) => !this.#sessions.get(session)!.isGuest);
   }
 
-  /** Since when all blobs have been checked, in milliseconds of Unix time; 0 if never. */
+  /** The start of the last complete scrub, in Unix milliseconds; 0 if there was none. */
   get checkedSince(): number {
     return this.#checkedSince;
   }
 
-  /** Those that are not over, this one included. */
+  /** All live sessions, including this one. */
   get sessions(): string[] {
     return [...this.#sessions.keys()];
   }
@@ -115,14 +116,14 @@ export class SharedOrder {
     return this.#sessions.has(session);
   }
 
-  /** Of all nodes, this one does what one of them has to do. */
-  get isFirst(): boolean {
+  /** Whether this session runs the deployment-wide tasks. The server session with the lowest name does. */
+  get isCoordinator(): boolean {
     return this.servers.sort()[0] === this.#deps.session;
   }
 
-  /** Each node looks after its own objects, and one of them also after those of sessions that are over. */
-  looksAfter(session: string): boolean {
-    return session === this.#deps.session || (!this.isLive(session) && this.isFirst);
+  /** Each node maintains its own objects. The coordinator also maintains those of ended sessions. */
+  maintains(session: string): boolean {
+    return session === this.#deps.session || (!this.isLive(session) && this.isCoordinator);
   }
 
   /** How many sessions have ended since this one began. */
@@ -130,12 +131,12 @@ export class SharedOrder {
     return this.#endedCount;
   }
 
-  /** As it was found when somebody last compared the bucket with the metadata. */
+  /** The result of the last comparison of bucket and metadata by any node. */
   get difference(): Difference {
     return this.#difference;
   }
 
-  /** This session does not go on. */
+  /** Whether this session has ended. */
   get isOver(): boolean {
     return this.#stopping.signal.aborted || !this.isLive(this.#deps.session);
   }
@@ -145,24 +146,27 @@ export class SharedOrder {
     return this.#rosterRevision;
   }
 
-  /** Reads all there is. Whoever starts must be known to the others by then, so that they delete no object that is read here. */
+  /**
+   * Loads the current state. The session must already be registered, so that other nodes delete no object that it
+   * reads.
+   */
   async load(): Promise<void> {
     const { items, revision } = await this.#readAll();
     const { rows } = this.#deps;
     const objects: { readonly row: ObjectRow; readonly position: number }[] = [];
-    const named = new Set<string>();
+    const registered = new Set<string>();
     for (const item of items) {
-      const key = parseOrderKey(item.key);
+      const key = parseCommitLogKey(item.key);
       if (key?.kind === 'object') {
-        named.add(key.name);
+        registered.add(key.name);
         if (rows.has(key.name)) continue;
         const row = decodeObjectRow(key.name, item);
         objects.push({ row, position: row.packedAt ?? item.createRevision });
       } else if (key?.kind === 'session') {
         this.#sessions.set(key.session, decodeSession(item.value));
-      } else if (key?.kind === 'removal') {
-        const { terms, hashes } = decodeRemoval(item.value);
-        this.leaving.begin({ id: key.id, terms, revision: item.revision }, hashes);
+      } else if (key?.kind === 'pendingDelete') {
+        const { terms, hashes } = decodePendingDelete(item.value);
+        this.pendingDeletes.begin({ id: key.id, terms, revision: item.revision }, hashes);
       } else if (key?.kind === 'roster') {
         this.#rosterRevision = item.revision;
       } else if (key?.kind === 'difference') {
@@ -172,7 +176,7 @@ export class SharedOrder {
       }
     }
     objects.sort((a, b) => a.position - b.position || Number(isPack(a.row)) - Number(isPack(b.row)));
-    rows.beginLoading(named);
+    rows.beginLoading(registered);
     const ahead: Promise<Contents>[] = [];
     let next = 0;
     for (const { row, position } of objects) {
@@ -188,9 +192,9 @@ export class SharedOrder {
     this.#applied = revision;
   }
 
-  /** This node knows all that there was up to `applied`. */
+  /** Whether this node has applied every entry up to `applied`, with none lost. */
   get isWhole(): boolean {
-    return this.#applied > 0 && !this.isOver && this.#lost.size === 0 && !this.#isMistaken;
+    return this.#applied > 0 && !this.isOver && this.#lost.size === 0 && !this.#hasStaleRows;
   }
 
   /** To be called once, after `load`. */
@@ -204,46 +208,47 @@ export class SharedOrder {
     await this.#following;
   }
 
-  /** Must be called before the object gets its place. Its writer need not fetch it, and is told what came of it. */
-  expect(name: string, witness: ObjectWitness): void {
-    this.#witnesses.set(name, witness);
+  /** Registers an observer before its object is committed. This also saves fetching the object's contents. */
+  expect(name: string, observer: CommitObserver): void {
+    this.#observers.set(name, observer);
   }
 
-  forgetWitness(name: string): void {
-    this.#witnesses.delete(name);
+  removeObserver(name: string): void {
+    this.#observers.delete(name);
   }
 
-  /** Ends a removal as this node alone knows it, and wakes those who wait for its blobs: perhaps no revision follows. */
-  endOwnRemoval(id: string): void {
-    this.leaving.end(id);
+  /** Removes a local pending delete and wakes its waiters, since no revision may follow to wake them. */
+  endLocalDelete(id: string): void {
+    this.pendingDeletes.end(id);
     this.#changed();
   }
 
-  /** Resolves when everything has been applied that was answered to anybody before the call. */
+  /** A read barrier: resolves when this node has applied every change that any node acknowledged before the call. */
   async catchUp(): Promise<void> {
-    this.#nextQuestion ??= this.#ask();
-    return this.#nextQuestion;
+    this.#nextHeadRead ??= this.#readHead();
+    return this.#nextHeadRead;
   }
 
-  async #ask(): Promise<void> {
-    await this.#asking;
-    this.#nextQuestion = undefined;
-    const question = this.#deps.kv.get(headKey);
-    this.#asking = question.catch(() => {});
-    const revision = (await question)?.revision ?? 0;
+  async #readHead(): Promise<void> {
+    await this.#headRead;
+    this.#nextHeadRead = undefined;
+    const reading = this.#deps.kv.get(headKey);
+    this.#headRead = reading.catch(() => {});
+    const revision = (await reading)?.revision ?? 0;
     await this.until(() => this.#applied >= revision);
   }
 
-  /** Waits until it is true, which may change with every revision or removal. Fails with `unavailable` when that takes too long. */
+  /** Waits for a condition, rechecking it after each revision or local delete. Fails with `unavailable` on timeout. */
   async until(isTrue: () => boolean, milliseconds: number = limits.bucketTimeoutMilliseconds): Promise<void> {
     const isOver = () => this.#stopping.signal.aborted;
     const onChange = (listener: () => void) => this.#onChange(listener);
     const isInTime = await untilTrue(() => isOver() || isTrue(), onChange, this.#deps.clock, milliseconds);
-    if (isOver()) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
-    if (!isInTime) throw new CairnError('unavailable', 'the other nodes, or what they share, take too long');
+    if (isOver()) throw new CairnError('unavailable', "this node's session has ended; try again");
+    if (!isInTime)
+      throw new CairnError('unavailable', 'timed out waiting for the other nodes, the metadata or the bucket');
   }
 
-  /** Returns a function that stops the calls. */
+  /** Returns a function that removes the listener. */
   #onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }
@@ -269,7 +274,7 @@ export class SharedOrder {
     const { kv, clock, random, onTrouble, onOver } = this.#deps;
     const { signal } = this.#stopping;
     for (let failures = 0; !signal.aborted; failures++) {
-      // What is under way when the watch ends still belongs to this attempt.
+      // The last queued apply. Applies still in flight when the watch ends belong to this attempt.
       let tail: Promise<void> = Promise.resolve();
       const attempt = new AbortController();
       const stop = () => attempt.abort();
@@ -296,7 +301,7 @@ export class SharedOrder {
           (reason: unknown) => reason,
         );
         if (signal.aborted) return;
-        // The history that this node would need is gone, or an object that it has not read.
+        // Not transient: the history that this node needs is gone, or an object that it has not read yet.
         if (errorCode(failure) !== 'unavailable' && errorCode(failure) !== 'timeout') return onOver(failure);
         onTrouble(failure);
       } finally {
@@ -309,28 +314,28 @@ export class SharedOrder {
 
   async #contentsIn({ events }: WatchBatch): Promise<ReadonlyMap<string, Contents>> {
     const added = events.flatMap((event) => {
-      const key = event.kind === 'put' ? parseOrderKey(event.item.key) : undefined;
+      const key = event.kind === 'put' ? parseCommitLogKey(event.item.key) : undefined;
       return event.kind === 'put' && key?.kind === 'object' ? [decodeObjectRow(key.name, event.item)] : [];
     });
     return new Map(await Promise.all(added.map(async (row) => [row.name, await this.#contentsOf(row)] as const)));
   }
 
   /**
-   * An object that is lost or damaged says nothing: what it held counts as missing. Fails if it was removed because
-   * this session is over.
+   * Reads an object's table of contents, with retries. A lost or damaged object yields an empty one, so its blobs count
+   * as missing. Fails if the object is gone and this session has expired.
    */
   async #contentsOf(row: ObjectRow): Promise<Contents> {
     const { clock, random, onTrouble } = this.#deps;
     const { signal } = this.#stopping;
     const { name, contents } = row;
-    const known = this.#witnesses.get(name)?.contents ?? contents;
+    const known = this.#observers.get(name)?.contents ?? contents;
     if (known !== undefined) return new Contents(name, known);
     for (let failures = 0, damaged = 0; ; failures++) {
       try {
         const found = await this.#read(row);
         if (found !== undefined) return found;
         await this.#refuseWhenOver();
-        throw new CairnError('corrupt', `the object ${name} is named in the metadata, and missing in the bucket`);
+        throw new CairnError('corrupt', `the object ${name} is registered in the metadata but missing from the bucket`);
       } catch (error) {
         const code = errorCode(error);
         if (signal.aborted || !['unavailable', 'timeout', 'corrupt'].includes(code)) throw error;
@@ -352,8 +357,9 @@ export class SharedOrder {
   }
 
   /**
-   * To be asked before anything is removed for want of use. False as long as an object is lost. If one can be read after all, this
-   * session is over, since others know what it says: fails with `unavailable`, and the next one begins with it.
+   * Whether this node has read every registered object. Check it before deleting anything as unreferenced. If a lost
+   * object has become readable, this node's view is incomplete: the session ends and the call fails with `unavailable`.
+   * The next session loads the object.
    */
   async knowsAll(): Promise<boolean> {
     for (const row of [...this.#lost.values()]) {
@@ -362,69 +368,70 @@ export class SharedOrder {
         return undefined;
       });
       if (found === undefined) continue;
-      const over = new CairnError('unavailable', `the object ${row.name} was lost, and can be read again`);
+      const over = new CairnError('unavailable', `the lost object ${row.name} is readable again`);
       this.#deps.onOver(over);
       throw over;
     }
     return this.#lost.size === 0;
   }
 
-  /** This node does not know what the object says, and has no rows for its blobs. */
+  /** Whether this node could not read the object, and so has no rows for its blobs. */
   isLost(name: string): boolean {
     return this.#lost.has(name);
   }
 
   /**
-   * To be asked when a blob cannot be read from the object with this number, before that counts as damage. If nothing names the object
-   * any more, and the blob's row still points there, this node does not know the pack that has the blob now. Then the answer is false,
-   * and this session is over: the next one reads anew where all blobs are.
+   * Call this before treating a failed read from object `number` as damage. If the object is no longer registered but
+   * the blob's row still points to it, this node has missed the pack that replaced it. The call then returns false and
+   * ends the session, so that the next one reloads all locations.
    */
-  async isUpToDate(number: number, pointsThere: () => boolean): Promise<boolean> {
+  async isUpToDate(number: number, stillPointsToIt: () => boolean): Promise<boolean> {
     const { kv, rows, onOver } = this.#deps;
     const object = rows.object(number);
     if (object !== undefined && (await kv.get(objectKey(object.name))) !== undefined) return true;
     // It may have been packed just now.
     await this.catchUp();
-    if (!pointsThere()) return true;
-    this.#isMistaken = true;
-    onOver(new CairnError('unavailable', 'this node has missed where others have moved blobs'));
+    if (!stillPointsToIt()) return true;
+    this.#hasStaleRows = true;
+    onOver(new CairnError('unavailable', 'this node has missed a pack that moved blobs'));
     return false;
   }
 
   async #refuseWhenOver(): Promise<void> {
     const { kv, session } = this.#deps;
     if ((await kv.get(sessionKey(session))) !== undefined) return;
-    throw new CairnError('failed_precondition', 'the other nodes take this one for dead');
+    throw new CairnError('failed_precondition', "this node's session has expired");
   }
 
   #apply({ revision, events }: WatchBatch, contents: ReadonlyMap<string, Contents>): void {
     const { rows, session, onOver } = this.#deps;
-    // An object that takes the place of others needs to know them, so it comes before they are removed.
+    // Apply puts before deletes: a pack must be applied while the objects it replaces are still known.
     for (const event of events) {
       if (event.kind === 'delete') continue;
-      const key = parseOrderKey(event.item.key);
+      const key = parseCommitLogKey(event.item.key);
       if (key?.kind === 'object') this.#add(decodeObjectRow(key.name, event.item), revision, contents.get(key.name));
       else if (key?.kind === 'session') this.#sessions.set(key.session, decodeSession(event.item.value));
-      else if (key?.kind === 'removal') this.#noteRemoval(key.id, event.item);
-      else if (key?.kind === 'consent') this.leaving.agree(key.removal, key.session, decodeHashes(event.item.value));
+      else if (key?.kind === 'pendingDelete') this.#applyPendingDelete(key.id, event.item);
+      else if (key?.kind === 'vote')
+        this.pendingDeletes.recordVote(key.pending, key.session, decodeHashes(event.item.value));
       else if (key?.kind === 'roster') this.#rosterRevision = revision;
       else if (key?.kind === 'difference') this.#difference = decodeDifference(event.item.value);
       else if (key?.kind === 'checked') this.#checkedSince = decodeNumber(event.item.value);
     }
     for (const event of events) {
       if (event.kind === 'put') continue;
-      const key = parseOrderKey(event.key);
+      const key = parseCommitLogKey(event.key);
       if (key?.kind === 'object') {
         rows.remove(key.name);
         this.#lost.delete(key.name);
-      } else if (key?.kind === 'removal') this.leaving.end(key.id);
+      } else if (key?.kind === 'pendingDelete') this.pendingDeletes.end(key.id);
       else if (key?.kind === 'difference') this.#difference = noDifference;
       else if (key?.kind === 'session') {
         this.#endedCount++;
         if (this.#sessions.get(key.session)?.isGuest === false) this.#deps.onEnded(key.session);
         this.#sessions.delete(key.session);
-        this.leaving.sessionEnded(key.session);
-        if (key.session === session) onOver(new CairnError('unavailable', 'the other nodes take this one for dead'));
+        this.pendingDeletes.sessionEnded(key.session);
+        if (key.session === session) onOver(new CairnError('unavailable', "this node's session has expired"));
       }
     }
     this.#applied = revision;
@@ -434,27 +441,27 @@ export class SharedOrder {
   #add(row: ObjectRow, revision: number, contents: Contents | undefined): void {
     assert(contents !== undefined, 'the contents of every new object were fetched');
     const { rows } = this.#deps;
-    const witness = this.#witnesses.get(row.name);
-    if (row.packedAt === undefined) rows.commit(row, revision, contents, (wasThere) => witness?.onEntry(wasThere));
+    const observer = this.#observers.get(row.name);
+    if (row.packedAt === undefined) rows.commit(row, revision, contents, (wasPresent) => observer?.onEntry(wasPresent));
     else rows.pack(row, contents);
-    this.#witnesses.delete(row.name);
-    witness?.onApplied();
+    this.#observers.delete(row.name);
+    observer?.onApplied();
   }
 
-  #noteRemoval(id: string, { value, revision }: KeyValue): void {
-    const { session, onRemoval } = this.#deps;
-    const { terms, hashes } = decodeRemoval(value);
-    const known = this.leaving.get(id);
+  #applyPendingDelete(id: string, { value, revision }: KeyValue): void {
+    const { session, onPrepared } = this.#deps;
+    const { terms, hashes } = decodePendingDelete(value);
+    const known = this.pendingDeletes.get(id);
     if (known !== undefined) {
-      // Somebody has taken out blobs. Those that others have said they want are out already.
+      // A node has withdrawn blobs. Intersect, so that blobs retained by earlier votes stay excluded.
       const left = new Set(hashes.map(hashKey));
       known.blobs = new Map([...known.blobs].filter(([key]) => left.has(key)));
       known.revision = revision;
       return;
     }
     const awaited = this.ready.filter((name) => name !== id.split('/')[0]);
-    const removal = this.leaving.begin({ id, terms, revision }, hashes, awaited);
-    if (awaited.includes(session)) onRemoval(removal);
+    const pending = this.pendingDeletes.begin({ id, terms, revision }, hashes, awaited);
+    if (awaited.includes(session)) onPrepared(pending);
   }
 }
 

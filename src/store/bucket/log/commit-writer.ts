@@ -1,6 +1,6 @@
-// Writes the log: what is appended at about the same time becomes one object, which then gets its place in the order. An append
-// resolves when the object is in the bucket and this node has applied it. Several objects may be on their way at once; which of them
-// comes first does not matter, since nobody appends two things about one blob at a time.
+// Group commit for the bucket: concurrent appends are written as one object, which is then registered in the commit
+// log. An append resolves when the object is durable and this node has applied it. Several commits may be in flight.
+// Their order does not matter, because callers never have two appends for one blob in flight.
 
 import { type Clock, nextTurn } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -10,23 +10,23 @@ import type { ObjectCache } from '../cache/object-cache.js';
 import { encodeObjectRow, headKey, objectKey } from '../format/commit-log-rows.js';
 import { logName } from '../format/log-names.js';
 import { encodeLogObject, itemBytes, type LogItem } from '../format/log-object.js';
-import type { SharedOrder } from './commit-log.js';
+import type { CommitLog } from './commit-log.js';
 import type { InlineObjects } from './inline-objects.js';
-import type { Change, OwnChanges } from './session-changes.js';
+import type { Change, SessionChanges } from './session-changes.js';
 
 export interface CommitWriterDeps {
   readonly objects: Pick<ObjectStore, 'delete'>;
   readonly inline: Pick<InlineObjects, 'put' | 'add'>;
   readonly cache: Pick<ObjectCache, 'keep'>;
-  readonly order: SharedOrder;
-  readonly changes: OwnChanges;
+  readonly commitLog: CommitLog;
+  readonly changes: SessionChanges;
   readonly clock: Clock;
   readonly session: string;
 }
 
 interface Waiting {
   readonly item: LogItem;
-  resolve(wasThere: boolean): void;
+  resolve(wasPresent: boolean): void;
   reject(error: unknown): void;
 }
 
@@ -34,23 +34,23 @@ export class CommitWriter {
   readonly #deps: CommitWriterDeps;
   #queue: Waiting[] = [];
   #queueBytes = 0;
-  #underWay = 0;
+  #inFlight = 0;
   #lastBegun = Number.NEGATIVE_INFINITY;
   #lastObject = 0;
   #isPlanned = false;
   #hasAlarm = false;
-  #waitingForRoom: (() => void)[] = [];
+  #waitingForSpace: (() => void)[] = [];
 
   constructor(deps: CommitWriterDeps) {
     this.#deps = deps;
   }
 
-  /** How many objects were begun. */
+  /** The number of commits started. */
   get count(): number {
     return this.#lastObject;
   }
 
-  /** Resolves with what `ObjectRows.commit` says about the item. The bytes of its record must not change until then. */
+  /** Resolves with the item's result from `ObjectRows.commit`. The record's bytes must not change until then. */
   append(item: LogItem): Promise<boolean> {
     return new Promise((resolve, reject) => {
       this.#queue.push({ item, resolve, reject });
@@ -59,10 +59,10 @@ export class CommitWriter {
     });
   }
 
-  /** Undefined when an append has room at once. */
+  /** Backpressure. Undefined if the queue has space now. */
   waitForRoom(): Promise<void> | undefined {
     if (this.#queueBytes < limits.bucketQueueBytesMax) return undefined;
-    return new Promise((resolve) => this.#waitingForRoom.push(resolve));
+    return new Promise((resolve) => this.#waitingForSpace.push(resolve));
   }
 
   get #isFull(): boolean {
@@ -70,15 +70,15 @@ export class CommitWriter {
   }
 
   /**
-   * Commits soon: at once if there is enough, or no commit is on its way. Otherwise when that has ended, or has taken long: so a fast
-   * object store is used as it can be, and one that takes long does not get more requests than are worth their price.
+   * Schedules a commit: immediately if a batch is full or none is in flight, otherwise when one ends or after
+   * `bucketCommitMilliseconds`. This keeps a fast object store busy and limits the billed requests to a slow one.
    */
   #plan(): void {
-    if (this.#isPlanned || this.#queue.length === 0 || this.#underWay >= limits.bucketCommitsConcurrencyMax) return;
+    if (this.#isPlanned || this.#queue.length === 0 || this.#inFlight >= limits.bucketCommitsConcurrencyMax) return;
     const wait = this.#lastBegun + limits.bucketCommitMilliseconds - this.#deps.clock.monotonic();
-    if (this.#isFull || this.#underWay === 0 || wait <= 0) {
+    if (this.#isFull || this.#inFlight === 0 || wait <= 0) {
       this.#isPlanned = true;
-      // What comes in this turn may come along.
+      // Let appends from the same event loop turn join the batch.
       nextTurn(() => {
         this.#isPlanned = false;
         void this.#commitSome();
@@ -96,15 +96,15 @@ export class CommitWriter {
   /** Never rejects. */
   async #commitSome(): Promise<void> {
     const batch = this.#take();
-    this.#underWay++;
+    this.#inFlight++;
     this.#lastBegun = this.#deps.clock.monotonic();
     try {
-      const wereThere = (await this.commit(batch.map(({ item }) => item)))!;
-      for (const [i, { resolve }] of batch.entries()) resolve(wereThere[i]!);
+      const existed = (await this.commit(batch.map(({ item }) => item)))!;
+      for (const [i, { resolve }] of batch.entries()) resolve(existed[i]!);
     } catch (error) {
       for (const { reject } of batch) reject(error);
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
       this.#plan();
     }
   }
@@ -121,29 +121,30 @@ export class CommitWriter {
     }
     this.#queueBytes -= bytes;
     if (this.#queueBytes < limits.bucketQueueBytesMax) {
-      for (const resolve of this.#waitingForRoom.splice(0, limits.appendersLetInCountMax)) resolve();
+      for (const resolve of this.#waitingForSpace.splice(0, limits.appendersLetInCountMax)) resolve();
     }
     return this.#queue.splice(0, count);
   }
 
   /**
-   * Writes one object with these items, together with other changes. Returns what `ObjectRows.commit` says about each item, or
-   * undefined if a compare did not hold: then nothing has changed. `unavailable` when nobody knows whether it has.
+   * Writes the items as one object and registers it in one transaction with the given change. Returns each item's
+   * result from `ObjectRows.commit`, or undefined if a compare failed and nothing changed. After `unavailable` the
+   * outcome is unknown.
    */
   async commit(
     items: readonly LogItem[],
     { compares, success = [] }: Partial<Change> = {},
   ): Promise<readonly boolean[] | undefined> {
-    const { objects, inline, cache, order, changes, session } = this.#deps;
+    const { objects, inline, cache, commitLog, changes, session } = this.#deps;
     const name = logName(session, `${++this.#lastObject}`, changes.confirmed);
-    const { bytes, contents } = encodeLogObject(name, { revision: order.applied, replaces: [] }, items);
+    const { bytes, contents } = encodeLogObject(name, { revision: commitLog.applied, replaces: [] }, items);
     const isStored = await inline.put(name, { bytes, contents });
     cache.keep(name, bytes);
-    const wereThere: boolean[] = [];
+    const existed: boolean[] = [];
     let isApplied = false;
-    order.expect(name, {
+    commitLog.expect(name, {
       contents,
-      onEntry: (wasThere) => void wereThere.push(wasThere),
+      onEntry: (wasPresent) => void existed.push(wasPresent),
       onApplied: () => {
         isApplied = true;
       },
@@ -162,15 +163,15 @@ export class CommitWriter {
         ],
       });
       if (!isMade) {
-        // If this fails, it is left over until the session is over.
+        // If this fails, the object is an orphan, collected after the session ends.
         await objects.delete([name]).catch(() => {});
         return undefined;
       }
-      await order.until(() => isApplied);
+      await commitLog.until(() => isApplied);
       if (!isStored) inline.add(name);
-      return wereThere;
+      return existed;
     } finally {
-      order.forgetWitness(name);
+      commitLog.removeObserver(name);
     }
   }
 }

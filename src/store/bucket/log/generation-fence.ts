@@ -1,8 +1,8 @@
-// Keeps metadata that is not the bucket's current one from deleting objects. A session is in one of three states:
-//   - unverified: it serves clients, and deletes no object. Sessions in its metadata that stay silent may have crashed, or may be running
-//     on the metadata that this one was copied from. So it stores a probe, which such servers respond to with a new generation;
-//   - current: it begins a new generation at its start, soon after it has written, in response to a probe, and before it deletes objects;
-//   - superseded: the bucket has a generation that the metadata does not know. It serves reads only, until a rebuild takes the bucket over.
+// Fencing: keeps metadata that is not the bucket's current one from deleting objects. A session has three states:
+//   - unverified: it serves clients but deletes no object. Silent sessions in its metadata may have crashed, or may run
+//     on the metadata that this one was copied from. It stores a probe, which makes such servers start a generation;
+//   - current: it starts a generation at startup, soon after a write, after a probe, and before deleting objects;
+//   - superseded: the bucket has a generation that the metadata does not know. It is read-only until a rebuild.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -12,12 +12,12 @@ import type { KvStore } from '../../../meta/kv.js';
 import type { StoreReport } from '../../cas/store-report.js';
 import { differenceKey, encodeDifference, timedOutKey } from '../format/commit-log-rows.js';
 import { type Comparison, findUnstored, Generations, type GenerationsDeps, isProbed } from '../format/generations.js';
-import type { SharedOrder } from './commit-log.js';
+import type { CommitLog } from './commit-log.js';
 import type { Heartbeat } from './heartbeat.js';
 
 export interface GenerationFenceDeps extends GenerationsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
-  readonly order: Pick<SharedOrder, 'sessions' | 'isLive' | 'difference'>;
+  readonly commitLog: Pick<CommitLog, 'sessions' | 'isLive' | 'difference'>;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
   readonly session: string;
   readonly clock: Clock;
@@ -41,7 +41,7 @@ export class GenerationFence {
   #isSuperseded = false;
   /** The newest generation of the metadata at the last comparison. */
   #newest: string | undefined;
-  /** `commitsCount` when this session last began a generation on its own account; -1 before its first. */
+  /** `commitsCount` at this session's last periodic generation check; -1 before the first. */
   #commitsCount = -1;
 
   constructor(deps: GenerationFenceDeps) {
@@ -58,9 +58,9 @@ export class GenerationFence {
     return this.#isVerified && !this.#isSuperseded;
   }
 
-  /** As far as this session knows, the metadata names all that the bucket has. */
+  /** Whether, as far as this session knows, the metadata lists every committed object in the bucket. */
   get isTrusted(): boolean {
-    return this.isCurrent && this.#deps.order.difference.forgotten === 0;
+    return this.isCurrent && this.#deps.commitLog.difference.forgotten === 0;
   }
 
   /** To be called before the session serves anything. */
@@ -70,12 +70,12 @@ export class GenerationFence {
     this.#isVerified = !this.#isSuperseded && this.#others().length === 0 && !(await this.#hasTimedOut());
   }
 
-  /** Verifies the session, and responds to probes until the signal is raised. Never rejects. */
+  /** Verifies the session, then responds to probes until the signal aborts. Never rejects. */
   async run(): Promise<void> {
     const { clock, signal, report, isOff } = this.#deps;
     while (!isOff && !signal.aborted) {
       await this.#step().catch((err: unknown) => {
-        if (!signal.aborted) report('warn', 'the generation of the bucket could not be checked', { err });
+        if (!signal.aborted) report('warn', "checking the bucket's generation failed", { err });
       });
       await sleep(clock, this.isCurrent ? limits.bucketProbePollMilliseconds : limits.bucketBeatMilliseconds, signal);
     }
@@ -85,7 +85,7 @@ export class GenerationFence {
     if (this.#isSuperseded) await this.#compare();
     if (!this.#isSuperseded && !this.#isVerified) await this.#verify();
     if (!this.isCurrent) return;
-    // Without a later generation, a last commit that restored metadata has forgotten would look like one that was never acknowledged.
+    // Without a later generation, a last commit that restored metadata has lost would look unacknowledged.
     const commitsCount = this.#deps.commitsCount();
     const hasWritten = commitsCount !== this.#commitsCount;
     if (!hasWritten && this.#newest !== undefined && (await this.#generations.isQuiet(this.#newest))) return;
@@ -110,8 +110,8 @@ export class GenerationFence {
   }
 
   /** Probes, and waits until servers on other metadata would have responded. Returns false if there can be none. */
-  async #awaitResponses(before: Comparison, isAnswered: () => boolean, canceled?: AbortSignal): Promise<boolean> {
-    const { order, heartbeat, clock, signal } = this.#deps;
+  async #awaitResponses(before: Comparison, hasResponse: () => boolean, canceled?: AbortSignal): Promise<boolean> {
+    const { commitLog, heartbeat, clock, signal } = this.#deps;
     const others = this.#others();
     const isInDoubt = async () => before.foreign.length > 0 || (await this.#hasTimedOut());
     if (others.length === 0 && !(await isInDoubt())) return false;
@@ -119,24 +119,24 @@ export class GenerationFence {
     const probedAt = clock.monotonic();
     let comparedAt = probedAt;
     const waitWhile = async (isWaiting: () => boolean) => {
-      while (isWaiting() && !isAnswered()) {
+      while (isWaiting() && !hasResponse()) {
         await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
         refuseWhenCanceled(canceled);
-        if (signal.aborted) throw new CairnError('unavailable', 'the session of this node has ended: try again');
+        if (signal.aborted) throw new CairnError('unavailable', "this node's session has ended; try again");
         if (clock.monotonic() - comparedAt < limits.bucketBeatMilliseconds) continue;
         await this.#compare();
         comparedAt = clock.monotonic();
       }
     };
-    await waitWhile(() => others.some((other) => order.isLive(other) && !heartbeat.hears(other)));
+    await waitWhile(() => others.some((other) => commitLog.isLive(other) && !heartbeat.hears(other)));
     if (!(await isInDoubt())) return false;
     await waitWhile(() => clock.monotonic() - probedAt < limits.bucketProbeResponseMilliseconds);
     return true;
   }
 
   #others(): string[] {
-    const { order, session } = this.#deps;
-    return order.sessions.filter((other) => other !== session);
+    const { commitLog, session } = this.#deps;
+    return commitLog.sessions.filter((other) => other !== session);
   }
 
   async #hasTimedOut(): Promise<boolean> {
@@ -144,15 +144,15 @@ export class GenerationFence {
   }
 
   async #compare(): Promise<Comparison> {
-    const { kv, order, report } = this.#deps;
+    const { kv, commitLog, report } = this.#deps;
     const found = await this.#generations.compare();
     const { recorded, foreign, isUnchanged } = found;
     if (foreign.length > 0 && !this.#isSuperseded) report('warn', supersededMessage, { generations: foreign });
     this.#isSuperseded = foreign.length > 0;
     this.#newest = recorded.at(-1);
-    if (this.#isSuperseded && order.difference.forgotten === 0) {
-      // All servers report this, also those of releases without generations.
-      const value = encodeDifference({ ...order.difference, forgotten: foreign.length });
+    if (this.#isSuperseded && commitLog.difference.forgotten === 0) {
+      // Through this row all servers report the problem, including releases without generations.
+      const value = encodeDifference({ ...commitLog.difference, forgotten: foreign.length });
       await kv.txn({ compares: [isUnchanged], success: [{ kind: 'put', key: differenceKey, value }] });
     }
     return found;
@@ -170,20 +170,23 @@ export class GenerationFence {
     while (!this.isCurrent) {
       this.refuseSuperseded();
       if (signal.aborted || clock.monotonic() >= end) {
-        throw new CairnError('unavailable', 'this node has not verified yet that its metadata is current: try again');
+        throw new CairnError('unavailable', 'this node has not yet verified that its metadata is current; try again');
       }
       await sleep(clock, limits.bucketBeatMilliseconds / 8, signal);
     }
   }
 
-  /** Whether objects may be deleted that the caller has chosen before the call. Older copies of the metadata are superseded then. */
+  /**
+   * Whether the caller may delete the objects it chose before the call. If so, older copies of the metadata are fenced
+   * off.
+   */
   async confirmDeletion(): Promise<boolean> {
     if (!this.isTrusted || this.#deps.isOff) return this.isTrusted;
     const found = await this.#compare();
     if (this.#isSuperseded) return false;
     const name = findUnstored(found) ?? (await this.#generations.record(found));
     if (name === undefined) return false;
-    // A full bucket refuses it until something is deleted. `run` stores it then.
+    // A full bucket refuses the write until something is deleted; `run` stores the generation later.
     await this.#generations.store(name).catch(() => {});
     // Of two deployments that begin a generation at the same time, at least one sees the other's.
     await this.#compare();

@@ -1,6 +1,7 @@
-// Keeps a session alive, and ends those of others that are silent for long, each by its own clock. A node that cannot tell the others
-// that it is alive must stop to promise anything before they give it up: `isValid` says how long it may go on.
-// Each heartbeat also ends the session if the metadata has gone back behind what this node knows.
+// Session heartbeats and failure detection. Each heartbeat renews this session's lease and publishes its read
+// watermark. Each node expires sessions that stay silent too long by its own clock. The lease ends before that timeout,
+// so a node that is cut off stops vouching for blobs (`isValid`) before the others stop waiting for its votes. A
+// heartbeat also ends the session if the metadata has been rolled back.
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -10,22 +11,22 @@ import type { KvStore, Operation } from '../../../meta/kv.js';
 import {
   beatKey,
   beatPrefix,
-  consentsPrefix,
   decodeNumber,
   encodeNumber,
   headKey,
   lastChangeKey,
   nameAfter,
-  removalsPrefix,
+  pendingDeletesPrefix,
   sessionKey,
   timedOutKey,
+  votesPrefix,
 } from '../format/commit-log-rows.js';
 
 export interface HeartbeatDeps {
   readonly kv: Pick<KvStore, 'txn' | 'range'>;
   readonly clock: Clock;
   readonly session: string;
-  /** The earliest revision whose objects this node may still read. */
+  /** The read watermark: the earliest revision whose objects this node may still read. */
   readonly reading: () => number;
   /** The latest revision that this node has applied. */
   readonly applied: () => number;
@@ -37,18 +38,18 @@ export interface HeartbeatDeps {
 interface Heard {
   readonly revision: number;
   readonly at: number;
-  /** It has said something since this node listens. */
+  /** Whether a new heartbeat has arrived since this node began watching. */
   readonly isAlive: boolean;
 }
 
-/** What removes a session, with the removals that it has begun. */
+/** The operations that remove a session and abort its pending deletes. */
 export function endOfSession(session: string): Operation[] {
   const all = (prefix: string): Operation => ({ kind: 'delete', range: prefixRange(textKey(prefix)) });
   return [
     { kind: 'delete', range: { start: sessionKey(session) } },
     { kind: 'delete', range: { start: beatKey(session) } },
-    ...[removalsPrefix(session), consentsPrefix(session)].map(all),
-    // Nobody may answer for the session's blobs before knowing of its end.
+    ...[pendingDeletesPrefix(session), votesPrefix(session)].map(all),
+    // Move the head, so that `catchUp` waits until the session's end is applied.
     { kind: 'put', key: headKey, value: textKey(session) },
   ];
 }
@@ -58,21 +59,21 @@ export class Heartbeat {
   readonly #stopping = new AbortController();
   readonly #heard = new Map<string, Heard>();
   #validUntil: number;
-  /** The revision of the last message that the metadata has confirmed. */
+  /** The revision of the last confirmed heartbeat. */
   #confirmed = 0;
   #running: Promise<void> | undefined;
   #beating: Promise<void> | undefined;
   #isFull = false;
-  /** Why the session is over, once a heartbeat has found that out. */
+  /** Why the session ended, once a heartbeat has detected it. */
   #over: CairnError | undefined;
 
-  /** `begunAt`: when the session was begun, at the latest, by the monotonic clock. */
+  /** `begunAt`: a monotonic time no later than the session's registration. */
   constructor(deps: HeartbeatDeps, begunAt: number) {
     this.#deps = deps;
     this.#validUntil = begunAt + limits.bucketLeaseMilliseconds;
   }
 
-  /** The others do not take this node for dead yet, and wait for its consent before anything is deleted. */
+  /** Whether the lease is valid. While it is, other nodes wait for this node's vote before they delete a blob. */
   get isValid(): boolean {
     return this.#deps.clock.monotonic() < this.#validUntil;
   }
@@ -97,7 +98,10 @@ export class Heartbeat {
     return this.isValid;
   }
 
-  /** Whether the other session has given a sign of life since this node listens. One that was killed gives none until it is ended. */
+  /**
+   * Whether the other session has sent a heartbeat since this node began watching. A crashed one stays silent until it
+   * expires.
+   */
   hears(session: string): boolean {
     return this.#heard.get(session)?.isAlive === true;
   }
@@ -111,7 +115,7 @@ export class Heartbeat {
     await this.#running;
   }
 
-  /** Tells the others at once. Callers share a message that is on its way. Fails as the metadata does. */
+  /** Sends a heartbeat now, or joins the one in flight. Rejects with the metadata's error. */
   beat(): Promise<void> {
     this.#beating ??= this.#beat()
       .catch((error: unknown) => {
@@ -146,8 +150,8 @@ export class Heartbeat {
         revision <= knownRevision);
     if (!succeeded || isForgotten) {
       const why = isForgotten
-        ? 'the metadata has gone back to an older state'
-        : 'the other nodes took this one for dead: try again';
+        ? 'the metadata was rolled back to an older state'
+        : "this node's session has expired; try again";
       const over = new CairnError('unavailable', why);
       this.#over = over;
       onOver(over);
@@ -167,7 +171,7 @@ export class Heartbeat {
         await this.beat();
         await this.#endSilent();
       } catch {
-        // The others could not say anything either.
+        // The other nodes may have been unable to send heartbeats too, so restart their timeouts.
         this.#heard.clear();
       }
       await sleep(clock, limits.bucketBeatMilliseconds, signal);

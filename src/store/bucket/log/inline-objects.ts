@@ -1,5 +1,5 @@
-// Lets deletions succeed while the bucket refuses writes, as a full one does. An object of the log without blobs is no more than its
-// contents, which its row in the metadata can hold. The bucket gets the object when it accepts writes again.
+// Lets deletions succeed while the bucket refuses writes, as a full one does. A log object without blobs is only a
+// table of contents, which fits in its metadata row. The object is uploaded once the bucket accepts writes again.
 
 import { limits } from '../../../base/limits.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
@@ -29,7 +29,10 @@ export class InlineObjects {
     this.#deps = deps;
   }
 
-  /** Returns false if the bucket has not taken an object without blobs. Its row must then hold its contents, and `add` must follow. */
+  /**
+   * Returns false if the bucket refused an object without blobs. The caller must then inline it in its row and call
+   * `add`.
+   */
   async put(name: string, { bytes, contents }: EncodedObject): Promise<boolean> {
     try {
       await this.#deps.objects.put(name, [bytes]);
@@ -40,7 +43,7 @@ export class InlineObjects {
     }
   }
 
-  /** The metadata names this object, and the bucket does not have it yet. An inventory finds those that do not fit in here. */
+  /** Queues a registered object for upload. If the queue is full, a later inventory finds the object. */
   add(name: string): void {
     if (this.#names.size < limits.bucketGarbageCountMax) this.#names.add(name);
   }

@@ -1,6 +1,6 @@
-// Which blobs there are, and in which object each lies, by what the objects of the log say in their order. Every node gives the
-// objects numbers of its own, which stand in the rows of its catalog. All nodes that have seen the same objects have the same rows,
-// also one that has only met the packs that took the place of older objects: where those say how a blob was, that counts.
+// The blob index of a bucket: a state machine that applies log objects in commit order and maps each blob to its
+// object. Catalog rows refer to objects by node-local numbers. Nodes that have applied the same objects have the same
+// rows, even a node that has seen only the packs that replaced them: a pack records each blob's state.
 
 import { type BlobHash, type Digest, toDigest } from '../../../base/digest.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
@@ -12,12 +12,15 @@ export interface LogObject {
   readonly name: string;
   readonly number: number;
   readonly bytes: number;
-  /** Of its first record. */
+  /** The length of its table of contents. */
   readonly contentsBytes: number;
   readonly entriesCount: number;
   /** See `Contents`. */
   readonly remarksCount: number;
-  /** Where it stands in the order: the revision that added it, or, for a pack, as of which it has its blobs. */
+  /**
+   * Its position in the commit log: the revision that added it or, for a pack, the revision as of which it holds its
+   * blobs.
+   */
   readonly position: number;
   readonly isPack: boolean;
 }
@@ -26,27 +29,27 @@ export class ObjectRows {
   readonly catalog: Catalog;
   readonly #byNumber = new Map<number, LogObject>();
   readonly #byName = new Map<string, LogObject>();
-  /** Told of each blob that was stored for its own sake, on whichever node. */
+  /** Called for each standalone blob that any node stores. */
   readonly #onStored: (stored: Digest) => void;
-  /** The same for notes, by their keys. */
-  readonly #onNoted: (noted: Digest) => void;
+  /** Likewise for key records, with the key as the hash. */
+  readonly #onKeyRecord: (written: Digest) => void;
   #lastNumber = 0;
-  /** Up to this revision the rows were known before the node has started. */
+  /** The revision of the checkpoint that this node started from; -1 without one. */
   readonly #knownTo: number;
-  /** Numbers of objects that were known then, and are not named any more. */
+  /** Numbers of the checkpoint's objects that are no longer registered. */
   readonly #gone = new Set<number>();
-  /** Numbers of packs that have blobs as they were before that revision. */
+  /** Numbers of packs whose position is not after the checkpoint. */
   readonly #oldPacks = new Set<number>();
 
-  /** `known`: what the catalog has already. */
+  /** `known` describes the checkpoint that the catalog was loaded from. */
   constructor(
     catalog: Catalog,
-    { onStored, onNoted }: { onStored(stored: Digest): void; onNoted(noted: Digest): void },
+    { onStored, onKeyRecord }: { onStored(stored: Digest): void; onKeyRecord(written: Digest): void },
     known: { readonly objects: readonly LogObject[]; readonly revision: number } = { objects: [], revision: -1 },
   ) {
     this.catalog = catalog;
     this.#onStored = onStored;
-    this.#onNoted = onNoted;
+    this.#onKeyRecord = onKeyRecord;
     this.#knownTo = known.revision;
     for (const object of known.objects) {
       this.#byName.set(object.name, object);
@@ -55,7 +58,7 @@ export class ObjectRows {
     }
   }
 
-  /** Those that the metadata names, in no order. */
+  /** The registered objects, in no particular order. */
   objects(): Iterable<LogObject> {
     return this.#byName.values();
   }
@@ -64,16 +67,21 @@ export class ObjectRows {
     return this.#byName.has(name);
   }
 
-  /** Undefined for an object whose place another has taken. */
+  /** Undefined if a pack has replaced the object. */
   object(number: number): LogObject | undefined {
     return this.#byNumber.get(number);
   }
 
   /**
-   * Follows a commit. Calls back for each of its entries, in their order: whether the blob was there before, as the writer would have
-   * it, or was there to be deleted.
+   * Applies a commit. Calls `onEntry` for each entry in order, with whether it found the blob present. A standalone
+   * write does not count a collectable copy as present, and no write counts a damaged one.
    */
-  commit(row: ObjectRow, revision: number, contents: Contents, onEntry: (wasThere: boolean) => void = () => {}): void {
+  commit(
+    row: ObjectRow,
+    revision: number,
+    contents: Contents,
+    onEntry: (wasPresent: boolean) => void = () => {},
+  ): void {
     const { number } = this.#add(row, revision, contents);
     for (const entry of contents.entries()) onEntry(this.#follow(number, entry));
   }
@@ -84,17 +92,17 @@ export class ObjectRows {
     const row = this.#find(hash);
     switch (entry.kind) {
       case 'packed':
-      case 'own': {
-        const isKept = row !== undefined && !row.damaged && !row.collectable;
-        const isThere = isKept || (row !== undefined && !row.damaged && entry.collectable === true);
-        // Another node may have stored it for its own sake just before. It stays that.
-        const collectable = isKept ? undefined : entry.collectable;
+      case 'large': {
+        const isStandalone = row !== undefined && !row.damaged && !row.collectable;
+        const isPresent = isStandalone || (row !== undefined && !row.damaged && entry.collectable === true);
+        // Another node may have just stored it as standalone, and it must stay so.
+        const collectable = isStandalone ? undefined : entry.collectable;
         catalog.place(hash, rowOf(number, entry, collectable));
         if (!collectable) this.#onStored(toDigest(hash, entry.size));
-        return isThere;
+        return isPresent;
       }
-      case 'note':
-        this.#note(number, entry);
+      case 'keyRecord':
+        this.#applyKeyRecord(number, entry);
         return row !== undefined;
       case 'deleted':
         catalog.drop(hash);
@@ -108,18 +116,18 @@ export class ObjectRows {
     }
   }
 
-  #note(number: number, entry: PlacedEntry): void {
+  #applyKeyRecord(number: number, entry: PlacedEntry): void {
     this.catalog.place(entry.hash, rowOf(number, entry, undefined));
-    this.#onNoted(toDigest(entry.hash, entry.size));
+    this.#onKeyRecord(toDigest(entry.hash, entry.size));
   }
 
-  /** A row into an object that is gone says nothing: packs tell where the blob is now, unless it was deleted. */
+  /** Ignores rows that point into a removed object: a pack gives the blob's new location, unless it was deleted. */
   #find(hash: BlobHash): BlobRow | undefined {
     const row = this.catalog.find(hash);
     return row !== undefined && this.#gone.has(row.segment) ? undefined : row;
   }
 
-  /** Follows a pack: blobs that still lie in the objects whose place it takes lie there from now on. */
+  /** Applies a pack: rows that still point into the replaced objects move to it. */
   pack(row: ObjectRow, contents: Contents): void {
     const { number } = this.#add(row, contents.revision, contents);
     const replaced = new Set(contents.replaces.map((name) => this.#byName.get(name)?.number));
@@ -130,12 +138,12 @@ export class ObjectRows {
     }
   }
 
-  /** Of the objects that were known before the start, only these are still named. To be called before `load`. */
-  beginLoading(named: ReadonlySet<string>): void {
-    for (const { name, number } of this.#byName.values()) if (!named.has(name)) this.#gone.add(number);
+  /** Call before `load`, with the objects that are still registered. */
+  beginLoading(registered: ReadonlySet<string>): void {
+    for (const { name, number } of this.#byName.values()) if (!registered.has(name)) this.#gone.add(number);
   }
 
-  /** While a node starts, and meets the objects that it does not know in the order of their positions: each pack after what it has gathered. */
+  /** Applies an object at startup. Objects must come in order of position, each pack after the objects it replaces. */
   load(row: ObjectRow, position: number, contents: Contents): void {
     if (row.packedAt === undefined) {
       this.commit(row, position, contents);
@@ -147,8 +155,8 @@ export class ObjectRows {
       return;
     }
     for (const entry of contents.entries()) {
-      if (entry.kind === 'note') {
-        this.#note(number, entry);
+      if (entry.kind === 'keyRecord') {
+        this.#applyKeyRecord(number, entry);
       } else if (isPlaced(entry)) {
         this.catalog.place(entry.hash, rowOf(number, entry, entry.collectable));
       } else if (entry.kind === 'elsewhere') {
@@ -161,7 +169,7 @@ export class ObjectRows {
     }
   }
 
-  /** What has changed since the pack was made is known already. It only tells where blobs are now whose objects are gone. */
+  /** Applies a pack that is not newer than the checkpoint. It only relocates blobs whose objects are gone. */
   #moveTo(number: number, contents: Contents): void {
     for (const entry of contents.entries()) {
       if (!isPlaced(entry)) continue;
@@ -173,7 +181,9 @@ export class ObjectRows {
     this.#oldPacks.add(number);
   }
 
-  /** To be called after `load`. Blobs that seem to be in objects which are gone were deleted since the rows were known. */
+  /**
+   * Call after `load`. Drops rows that still point into removed objects: those blobs were deleted after the checkpoint.
+   */
   async endLoading(): Promise<void> {
     const { catalog } = this;
     if ([...this.#gone].some((number) => catalog.usage.blobBytes(number) > 0)) {
@@ -184,7 +194,7 @@ export class ObjectRows {
     this.#gone.clear();
   }
 
-  /** The metadata does not name the object any more. */
+  /** Forgets an object that is no longer registered. */
   remove(name: string): void {
     const object = this.#byName.get(name);
     if (object === undefined) return;
@@ -204,15 +214,15 @@ export class ObjectRows {
   }
 
   /**
-   * What the entry of a blob that is written as a part must say: a part that repairs a damaged standalone blob leaves it standalone.
-   * The writer decides this, so that every node, every release and a rebuild read the same from the log.
+   * The `collectable` flag for a collectable write: a write that repairs a damaged standalone blob leaves it
+   * standalone. The writer decides this, so that every node, every release and a rebuild read the same from the log.
    */
-  staysPart(hash: BlobHash): true | undefined {
+  staysCollectable(hash: BlobHash): true | undefined {
     const row = this.catalog.find(hash);
     return row?.damaged !== true || row.collectable === true || undefined;
   }
 
-  /** Whether the blob's row is this one still. */
+  /** Whether the blob is still at this row's location. */
   isAt(hash: BlobHash, { segment, offset }: BlobRow): boolean {
     const row = this.catalog.find(hash);
     return row?.segment === segment && row.offset === offset;
@@ -220,5 +230,12 @@ export class ObjectRows {
 }
 
 function rowOf(number: number, { size, offset, kind }: PlacedEntry, collectable: true | undefined): BlobRow {
-  return { size, segment: number, offset, large: kind === 'own', collectable, note: kind === 'note' || undefined };
+  return {
+    size,
+    segment: number,
+    offset,
+    large: kind === 'large',
+    collectable,
+    note: kind === 'keyRecord' || undefined,
+  };
 }

@@ -1,9 +1,9 @@
-// Which objects may still be read here: those that were named when the oldest open blob was opened, or later. Nobody deletes an object
-// before all nodes are past it.
+// Tracks this node's read watermark: the revision at which its oldest open read began. No node deletes an object until
+// all watermarks have passed it.
 
 export class OpenReads {
   readonly #applied: () => number;
-  /** How many blobs are open, by the revision at which they were opened, in the order of revisions. */
+  /** The number of open reads by starting revision, in ascending order. */
   readonly #open = new Map<number, number>();
 
   constructor(applied: () => number) {

@@ -1,71 +1,70 @@
-// Blobs that somebody is about to delete. Before they go, all nodes that answer questions have agreed: from then on nobody is told
-// that they are there who would rely on it, and nobody stores them. So no client hears "it is there" from one node when another has
-// deleted the blob.
+// This node's view of the pending deletes (see `delete/two-phase-delete.ts`). While a blob is prepared for deletion,
+// the node neither stores it nor lets a client rely on it.
 
 import { type BlobHash, hashKey } from '../../../base/digest.js';
-import type { RemovalTerms } from '../format/commit-log-rows.js';
+import type { DeleteTerms } from '../format/commit-log-rows.js';
 
-/** `readers` only want the bytes that are there now. `others` store blobs, or expect them to stay. */
-export type Concerned = 'readers' | 'others';
+/** `read` only wants the current bytes. `rely` stores a blob or expects it to stay. */
+export type Access = 'read' | 'rely';
 
-export interface Removal {
+export interface PendingDelete {
   readonly id: string;
-  readonly terms: RemovalTerms;
-  /** Blobs that may go, by `hashKey`. Those that somebody wants meanwhile are taken out. */
+  readonly terms: DeleteTerms;
+  /** The blobs that may still be deleted, by `hashKey`. Votes and withdrawals remove entries. */
   blobs: Map<string, BlobHash>;
-  /** Of its row in the metadata. */
+  /** The revision of its metadata row. */
   revision: number;
-  /** Sessions that have not agreed yet. */
+  /** The sessions that have not voted yet. */
   readonly awaited: Set<string>;
-  /** It is too late to take blobs out. */
+  /** Set when the commit starts. No blob can be withdrawn afterwards. */
   isDecided: boolean;
 }
 
-export class LeavingBlobs {
-  readonly #removals = new Map<string, Removal>();
+export class PendingDeletes {
+  readonly #deletes = new Map<string, PendingDelete>();
 
   begin(
-    removal: Pick<Removal, 'id' | 'terms'> & Partial<Pick<Removal, 'revision'>>,
+    pending: Pick<PendingDelete, 'id' | 'terms'> & Partial<Pick<PendingDelete, 'revision'>>,
     hashes: readonly BlobHash[],
     awaited: Iterable<string> = [],
-  ): Removal {
-    const begun: Removal = {
-      ...{ revision: 0, isDecided: false, ...removal },
+  ): PendingDelete {
+    const begun: PendingDelete = {
+      ...{ revision: 0, isDecided: false, ...pending },
       blobs: new Map(hashes.map((hash) => [hashKey(hash), hash])),
       awaited: new Set(awaited),
     };
-    this.#removals.set(removal.id, begun);
+    this.#deletes.set(pending.id, begun);
     return begun;
   }
 
-  get(id: string): Removal | undefined {
-    return this.#removals.get(id);
+  get(id: string): PendingDelete | undefined {
+    return this.#deletes.get(id);
   }
 
-  /** The session has agreed that these blobs go, but for those that its clients count on. */
-  agree(id: string, session: string, kept: readonly BlobHash[]): void {
-    const removal = this.#removals.get(id);
-    for (const hash of kept) removal?.blobs.delete(hashKey(hash));
-    removal?.awaited.delete(session);
+  /** Records a session's vote, which retains the given blobs. */
+  recordVote(id: string, session: string, retained: readonly BlobHash[]): void {
+    const pending = this.#deletes.get(id);
+    for (const hash of retained) pending?.blobs.delete(hashKey(hash));
+    pending?.awaited.delete(session);
   }
 
-  /** A session that is over answers nobody any more. */
+  /** An ended session has no clients, so its vote is no longer needed. */
   sessionEnded(session: string): void {
-    for (const { awaited } of this.#removals.values()) awaited.delete(session);
+    for (const { awaited } of this.#deletes.values()) awaited.delete(session);
   }
 
   end(id: string): void {
-    this.#removals.delete(id);
+    this.#deletes.delete(id);
   }
 
-  /** The removals that hold one of the blobs back. */
-  holding(hashes: readonly BlobHash[], from: Concerned): Removal[] {
-    if (this.#removals.size === 0) return [];
+  /** The pending deletes that block this kind of access to any of the blobs. */
+  blocking(hashes: readonly BlobHash[], from: Access): PendingDelete[] {
+    if (this.#deletes.size === 0) return [];
     const keys = hashes.map(hashKey);
-    // To find out what is needed, parts and others are read that may go.
-    const letsRead = ({ kind }: RemovalTerms) => kind === 'parts' || kind === 'ordered';
-    return [...this.#removals.values()].filter(
-      ({ terms, blobs }) => (from === 'others' || !letsRead(terms)) && keys.some((key) => blobs.has(key)),
+    // Reachability checks must be able to read blobs that are prepared for deletion.
+    const letsRead = ({ kind }: DeleteTerms) => kind === 'parts' || kind === 'ordered';
+    return [...this.#deletes.values()].filter(
+      ({ terms, blobs }) => (from === 'rely' || !letsRead(terms)) && keys.some((key) => blobs.has(key)),
     );
   }
 }

@@ -1,6 +1,7 @@
-// What a node knows of the blobs when it stops, kept on its own disk, so that its next start reads only the objects that have come since.
-// Three things belong together: the rows in memory, the index, and the list of the objects that the rows point into. They are used
-// once, and only if the metadata still has all that they were made from. That is so if it has a change that came after them.
+// A checkpoint of the blob index, saved on the local disk at shutdown so that the next start reads only newer objects.
+// It consists of the in-memory rows, the index, and a manifest of the objects that the rows point into. It is used at
+// most once, and only if the metadata has not been rolled back behind it, which a later change of the same session
+// proves.
 
 import { join } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
@@ -21,15 +22,15 @@ export interface KnownRows {
   readonly index: IndexDb;
   readonly usage: SegmentUsage;
   readonly objects: readonly LogObject[];
-  /** They are as they were at this revision. */
+  /** The revision that the checkpoint reflects. */
   readonly revision: number;
 }
 
-/** The file that lists the objects. */
+/** Stored as JSON, so its property names and those of `LogObject` must not change. */
 interface Manifest {
   readonly revision: number;
   readonly session: string;
-  /** The number of a change of the session that came later. */
+  /** The sequence number of a change that the session made after the checkpoint. */
   readonly change: number;
   readonly objects: readonly LogObject[];
 }
@@ -53,7 +54,7 @@ export class SavedRows {
     this.#tablePath = join(deps.directory, 'table');
   }
 
-  /** Undefined if there are none that can be used. */
+  /** Loads and consumes the checkpoint. Undefined if there is no usable one. */
   async take(kv: Pick<KvStore, 'get'>): Promise<KnownRows | undefined> {
     const manifest = await this.#takeManifest();
     if (manifest === undefined) return undefined;
@@ -77,7 +78,7 @@ export class SavedRows {
     const index = await home.open();
     try {
       const usage = await index.usage();
-      // If all rows would easily fit into memory, a table with only some of them is not good enough.
+      // Reject a partial table if all rows would easily fit in memory.
       const isGood = isComplete || usage.rows >= shares.rowsMax / 2;
       if (isGood && (await index.position())?.segment === revision) {
         return { memory: new MemoryRows(shares, table, filter, isComplete), index, usage };
@@ -90,7 +91,7 @@ export class SavedRows {
     return undefined;
   }
 
-  /** Saves what the catalog knows. It must not change meanwhile, nor afterwards. */
+  /** The catalog must not change during or after the call. */
   async save(catalog: Catalog, manifest: Manifest): Promise<void> {
     const { fs } = this.#deps;
     await catalog.flush();
@@ -99,7 +100,7 @@ export class SavedRows {
     await replaceFile(fs, this.#manifestPath, Buffer.from(`${text}\n${checksumOf(text)}`));
   }
 
-  /** Removes the file: if this process dies, the next one must not find it. */
+  /** Reads and removes the manifest, so that it cannot be reused after a crash. */
   async #takeManifest(): Promise<Manifest | undefined> {
     const { fs, directory } = this.#deps;
     const file = await fs.open(this.#manifestPath, 'read');

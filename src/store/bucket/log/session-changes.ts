@@ -1,8 +1,8 @@
-// The changes that one session makes to what all nodes see, one after the other. Each takes effect once or not at all, also when its
-// answer is lost and it is sent again: every change has a number, and is made only as long as no later one was.
+// Applies one session's changes to the metadata, one at a time and at most once each. Every change has a sequence
+// number and is conditional on no later one having been applied, so retrying after a lost response is idempotent.
 //
-// When the session is over, none takes effect any more. This node hears of that from the order, too, before it answers anybody; but
-// others may have deleted by then what a late change would name.
+// Every change is also conditional on the session's row, which fences off an expired session: other nodes may already
+// have deleted the objects that its late change would register.
 
 import { backoff } from '../../../base/async/backoff.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -14,12 +14,12 @@ import type { Compare, KvStore, Operation, TxnResult } from '../../../meta/kv.js
 import { decodeNumber, encodeNumber, lastChangeKey, sessionKey } from '../format/commit-log-rows.js';
 
 export interface Change {
-  /** Once one of them does not hold, none of them may ever hold again: an earlier attempt may still be on its way. */
+  /** A compare that has failed must never hold again, because an earlier attempt may still be in flight. */
   readonly compares?: readonly Compare[] | undefined;
   readonly success: readonly Operation[];
 }
 
-export interface OwnChangesDeps {
+export interface SessionChangesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -28,30 +28,30 @@ export interface OwnChangesDeps {
   readonly onOver: (reason: unknown) => void;
 }
 
-export class OwnChanges {
-  readonly #deps: OwnChangesDeps;
+export class SessionChanges {
+  readonly #deps: SessionChangesDeps;
   #last = 0;
   #confirmed = 0;
-  /** The change that was asked for last. Never rejects. */
+  /** The most recently queued change. Never rejects. */
   #before: Promise<unknown> = Promise.resolve();
 
-  constructor(deps: OwnChangesDeps) {
+  constructor(deps: SessionChangesDeps) {
     this.#deps = deps;
   }
 
-  /** The number of the last change that is known to be made. Metadata that knows of fewer has gone back to an older state. */
+  /** The number of the last confirmed change. Metadata with a lower number has been rolled back. */
   get confirmed(): number {
     return this.#confirmed;
   }
 
-  /** The number of the next change, if none is under way. */
+  /** The number of the next change, provided that none is queued. */
   get next(): number {
     return this.#last + 1;
   }
 
   /**
-   * Returns whether it was made: not if one of its compares did not hold. Fails with `unavailable` when the metadata does not answer
-   * in time; then nobody knows.
+   * Returns false if one of the compares failed. Fails with `unavailable` if the metadata does not respond in time; the
+   * outcome is then unknown.
    */
   make(change: Change): Promise<boolean> {
     const end = this.#deps.clock.monotonic() + limits.bucketTimeoutMilliseconds;
@@ -62,12 +62,12 @@ export class OwnChanges {
 
   async #make({ compares = [], success }: Change, end: number): Promise<boolean> {
     const { kv, clock, random, session, onOver } = this.#deps;
-    // Those before it have waited in vain.
-    if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not answer');
+    // The deadline may have passed while this change was queued.
+    if (clock.monotonic() >= end) throw new CairnError('unavailable', 'the metadata does not respond');
     const number = ++this.#last;
     const [last, self] = [lastChangeKey(session), sessionKey(session)];
     const isNext: Compare = { key: last, target: 'value', is: '<', value: encodeNumber(number) };
-    // Otherwise the metadata has gone back to an older state.
+    // Detects a rollback of the metadata.
     const isKnown: Compare[] =
       this.#confirmed === 0 ? [] : [{ key: last, target: 'value', is: '>', value: encodeNumber(this.#confirmed - 1) }];
     const read = (key: Uint8Array): Operation => ({ kind: 'range', range: { start: key } });
@@ -80,29 +80,29 @@ export class OwnChanges {
       try {
         return await kv.txn(txn);
       } catch (error) {
-        const mayPass = ['unavailable', 'timeout', 'overloaded'].includes(errorCode(error));
-        if (!mayPass || clock.monotonic() >= end) throw error;
+        const isTransient = ['unavailable', 'timeout', 'overloaded'].includes(errorCode(error));
+        if (!isTransient || clock.monotonic() >= end) throw error;
         return undefined;
       }
     };
-    let answer = await attempt();
-    for (let failures = 0; answer === undefined; failures++) {
+    let response = await attempt();
+    for (let failures = 0; response === undefined; failures++) {
       await sleep(clock, backoff(failures, limits.bucketRetryMilliseconds, random));
-      answer = await attempt();
+      response = await attempt();
     }
-    if (answer.succeeded) {
+    if (response.succeeded) {
       this.#confirmed = number;
       return true;
     }
-    const [made, alive] = answer.results.map((result) => (result.kind === 'range' ? result.items[0] : undefined));
-    // An earlier attempt took effect, and its answer was lost.
+    const [made, alive] = response.results.map((result) => (result.kind === 'range' ? result.items[0] : undefined));
+    // An earlier attempt took effect, but its response was lost.
     if (made !== undefined && decodeNumber(made.value) >= number) {
       this.#confirmed = number;
       return true;
     }
     const isForgotten = made !== undefined && decodeNumber(made.value) < this.#confirmed;
     if (alive !== undefined && !isForgotten) return false;
-    const over = new CairnError('unavailable', 'the other nodes took this one for dead: try again');
+    const over = new CairnError('unavailable', "this node's session has expired; try again");
     onOver(over);
     throw over;
   }

@@ -1,5 +1,6 @@
-// Compares the objects of the log that are in the bucket with those that the metadata names. What only the bucket has was left by servers
-// that were killed; or it is what the metadata has forgotten, since it was restored from an older backup. The names of the objects tell.
+// Compares the log objects in the bucket with those registered in the metadata. An unregistered object is either an
+// orphan of a crashed server, or a commit that the metadata lost in a restore. The change counts in object names
+// distinguish the two.
 
 import { CairnError } from '../../../base/errors.js';
 import type { ObjectStore, StoredObject } from '../../../lib/object-store/object-store.js';
@@ -17,52 +18,52 @@ import {
   sessionsPrefix,
 } from '../format/commit-log-rows.js';
 import { changesBefore, logFolder, sessionOf } from '../format/log-names.js';
-import type { SharedOrder } from '../log/commit-log.js';
+import type { CommitLog } from '../log/commit-log.js';
 import { readInlineObject } from '../log/inline-objects.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
 
 export interface InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get'>;
-  readonly order: SharedOrder;
+  readonly commitLog: CommitLog;
   readonly rows: ObjectRows;
 }
 
 export interface Inventory {
-  /** Objects of sessions that are over, which the metadata neither names nor has named. */
+  /** Objects of ended sessions that are neither registered nor listed as replaced by a pack. */
   readonly unnamed: readonly StoredObject[];
-  /** Named, and not in the bucket. */
+  /** Registered but absent from the bucket. */
   readonly missing: readonly LogObject[];
-  /** Named, and not in the bucket, but whole in the metadata. */
+  /** Registered and absent from the bucket, but inlined in the metadata. */
   readonly inline: readonly string[];
-  /** The bucket has what was made after anything that the metadata knows. */
+  /** Whether the bucket has objects that are newer than the metadata. */
   readonly isNewer: boolean;
 }
 
-/** Lists the log, and reads nothing of it. Fails with `unavailable` when this node's session ends meanwhile. */
+/** Lists the log objects without reading them. Fails with `unavailable` if this node's session ends meanwhile. */
 export async function takeInventory(deps: InventoryDeps): Promise<Inventory> {
-  const { kv, objects, order, rows } = deps;
+  const { kv, objects, commitLog, rows } = deps;
   const lastChanges = new Map<string, number>();
   for await (const { key, value } of itemsBelow(kv, lastChangePrefix)) {
     lastChanges.set(nameAfter(lastChangePrefix, key), decodeNumber(value));
   }
-  // Read after those, so that what is not live now is over.
+  // Read after the change counts, so that a session with a count that is not live has ended.
   const live = new Set<string>();
   for await (const { key } of itemsBelow(kv, sessionsPrefix)) live.add(nameAfter(sessionsPrefix, key));
-  // From now on this node knows all that the others have done.
-  await order.catchUp();
+  // Apply everything that the ended sessions have committed.
+  await commitLog.catchUp();
   const seen = new Set<string>();
   const found: StoredObject[] = [];
   let isNewer = false;
   for await (const object of objects.list(logFolder)) {
-    if (order.isOver) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
+    if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
     const { name } = object;
     const session = sessionOf(name);
     if (rows.has(name)) seen.add(name);
     if (rows.has(name) || live.has(session)) continue;
     let last = lastChanges.get(session);
     if (last === undefined || last < changesBefore(name)) {
-      // It may have begun just now, or have done something before it ended.
+      // The session may have just begun, or made more changes before it ended.
       const isNew = last === undefined;
       last = await readLastChange(kv, session);
       lastChanges.set(session, last);
@@ -95,7 +96,7 @@ async function readLastChange(kv: Pick<KvStore, 'get'>, session: string): Promis
   return row === undefined ? -1 : decodeNumber(row.value);
 }
 
-/** Whether the session has been there, and will not come back. */
+/** Whether the metadata knows the session and it has ended. */
 export async function isSessionOver(kv: Pick<KvStore, 'get'>, session: string): Promise<boolean> {
   return (await readLastChange(kv, session)) >= 0 && (await kv.get(sessionKey(session))) === undefined;
 }

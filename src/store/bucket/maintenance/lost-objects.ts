@@ -1,5 +1,6 @@
-// Finds the objects that the bucket has lost, as to a lifecycle rule, and marks all of their blobs as damaged. Those blobs then count as
-// missing on all nodes, so clients store them again. The number of lost objects is recorded in the metadata, for every node to report.
+// Finds objects that the bucket has lost, for example to a lifecycle rule, and marks their blobs as damaged. All nodes
+// then report those blobs as missing, so clients upload them again. The count of lost objects is published in the
+// metadata.
 
 import { type BlobHash, hashHex } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -7,25 +8,25 @@ import { limits } from '../../../base/limits.js';
 import type { KvStore } from '../../../meta/kv.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { StoreReport } from '../../cas/store-report.js';
-import { findOwnObject } from '../blob-reader.js';
+import { findLargeObject } from '../blob-reader.js';
 import { type Difference, differenceKey, encodeDifference, headKey } from '../format/commit-log-rows.js';
 import { largeFolder } from '../format/large-object.js';
 import type { CommitWriter } from '../log/commit-writer.js';
-import { type FindCopyDeps, hasObject } from './find-in-bucket.js';
+import { type FindInBucketDeps, hasObject } from './find-in-bucket.js';
 import { type Inventory, type InventoryDeps, takeInventory } from './inventory.js';
 
-/** A blob whose bytes are gone, and where its row says that they are. */
+/** A blob whose bytes are gone, with its row. */
 export interface LostBlob {
   readonly hash: BlobHash;
   readonly row: BlobRow;
 }
 
-type FindDeps = Omit<FindCopyDeps, 'objects'> & Pick<InventoryDeps, 'objects' | 'order'>;
+type FindDeps = Omit<FindInBucketDeps, 'objects'> & Pick<InventoryDeps, 'objects' | 'commitLog'>;
 
-/** The blobs in the missing objects of the log, given by their numbers, and the large blobs whose own objects are gone. */
+/** Finds the blobs in the `missing` log objects (by number), and the large blobs whose objects are gone. */
 export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>): Promise<LostBlob[]> {
-  const { objects, cache, rows, order } = deps;
-  /** A large blob costs a request only if no object has its hash, or several do. */
+  const { objects, cache, rows, commitLog } = deps;
+  /** Whether exactly one large object has the hash. Such a blob needs no request unless it is marked as damaged. */
   const listedOnce = new Map<string, boolean>();
   for await (const { name } of objects.list(largeFolder)) {
     const hex = name.slice(name.lastIndexOf('-') + 1);
@@ -34,14 +35,14 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
   const isLost = async (hash: BlobHash, row: BlobRow) => {
     if (missing.has(row.segment)) return true;
     if (!row.large || (!row.damaged && listedOnce.get(hashHex(hash)))) return false;
-    const own = await findOwnObject(cache, rows, hash);
-    return own !== undefined && !(await hasObject(objects, own, 1)) && rows.isAt(hash, row);
+    const large = await findLargeObject(cache, rows, hash);
+    return large !== undefined && !(await hasObject(objects, large, 1)) && rows.isAt(hash, row);
   };
   const found: LostBlob[] = [];
   for (const damagedOnly of [undefined, true] as const) {
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
-      if (order.isOver) throw new CairnError('unavailable', 'the session of this node has ended: try again');
+      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
       const page = await rows.catalog.list({ after, limit: limits.indexStepRowsMax, damagedOnly });
       for (const { hash, size } of page) {
         if (missing.size === 0 && size <= limits.sharedObjectBlobBytesMax) continue;
@@ -55,7 +56,7 @@ export async function findLostBlobs(deps: FindDeps, missing: ReadonlySet<number>
   return found;
 }
 
-export interface LostObjectsDeps extends Omit<FindCopyDeps, 'objects'>, InventoryDeps {
+export interface LostObjectsDeps extends Omit<FindInBucketDeps, 'objects'>, InventoryDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly writer: Pick<CommitWriter, 'append'>;
   readonly report: StoreReport;
@@ -72,12 +73,12 @@ export class LostObjects {
     this.#deps = deps;
   }
 
-  /** Another node has found more lost objects than this one. It may not know which blobs were in them. */
-  get isBehind(): boolean {
-    return this.#deps.order.difference.missing > this.#missingCount;
+  /** Whether another node has found more lost objects than this one. That node may not know which blobs they held. */
+  get isOutdated(): boolean {
+    return this.#deps.commitLog.difference.missing > this.#missingCount;
   }
 
-  /** Compares the whole bucket with the metadata. Callers share a comparison that has not begun yet. */
+  /** Compares the whole bucket with the metadata. Concurrent callers share the next comparison. */
   check(): Promise<Inventory> {
     if (this.#next === undefined) {
       this.#next = this.#running.then(() => {
@@ -95,18 +96,18 @@ export class LostObjects {
   }
 
   async #check(): Promise<Inventory> {
-    const { kv, order, rows, report } = this.#deps;
+    const { kv, commitLog, rows, report } = this.#deps;
     const inventory = await takeInventory(this.#deps);
     const isMissing = new Set(inventory.missing.map(({ number }) => number));
     const lost = await findLostBlobs(this.#deps, isMissing);
     // A rebuild may have removed them meanwhile.
-    await order.catchUp();
+    await commitLog.catchUp();
     const large = lost.filter(({ hash, row }) => !isMissing.has(row.segment) && rows.isAt(hash, row));
     const missing = inventory.missing.filter(({ name }) => rows.has(name)).length + large.length;
     const difference = { forgotten: inventory.isNewer ? inventory.unnamed.length : 0, missing };
-    if (difference.forgotten !== order.difference.forgotten || missing !== order.difference.missing) {
-      await noteDifference(kv, difference);
-      await order.catchUp();
+    if (difference.forgotten !== commitLog.difference.forgotten || missing !== commitLog.difference.missing) {
+      await publishDifference(kv, difference);
+      await commitLog.catchUp();
       if (difference.forgotten + missing > 0) {
         report('error', 'the bucket and the metadata differ: run `cairn rebuild`', difference);
       }
@@ -129,7 +130,7 @@ export class LostObjects {
   }
 }
 
-export async function noteDifference(kv: Pick<KvStore, 'txn'>, difference: Difference): Promise<void> {
+export async function publishDifference(kv: Pick<KvStore, 'txn'>, difference: Difference): Promise<void> {
   const isNone = difference.forgotten + difference.missing === 0;
   const key = differenceKey;
   await kv.txn({

@@ -1,6 +1,6 @@
-// Which blobs the objects of the log have or speak of, and whether as parts, in a few bytes for each. A deletion, or any other remark
-// about a blob, must be kept as long as an object says otherwise; this tells when none does any more. It may name a blob too many,
-// never one too few.
+// Bloom filters of the blobs that log objects mention, as standalone or as collectable. The packer must keep a
+// tombstone or other remark as long as some object contradicts it; the filters show when none does. A false positive
+// only keeps a remark longer.
 
 import { nextTurn } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -19,30 +19,33 @@ export interface MentionsDeps extends InventoryDeps {
 }
 
 export class Mentions {
-  readonly #kept: BlobFilter;
-  readonly #parts: BlobFilter;
+  readonly #standalone: BlobFilter;
+  readonly #collectable: BlobFilter;
   /** Numbers of the objects that were read. */
   readonly #objects = new Set<number>();
 
   private constructor(entriesCount: number) {
     const bytes = Math.min((entriesCount * limits.bucketMentionBits) / 8, limits.bucketMentionsBytesMax);
     const filterBytes = filterBlockBytes * Math.max(1, Math.ceil(bytes / filterBlockBytes));
-    this.#kept = new BlobFilter(filterBytes);
-    this.#parts = new BlobFilter(filterBytes);
+    this.#standalone = new BlobFilter(filterBytes);
+    this.#collectable = new BlobFilter(filterBytes);
   }
 
-  /** Reads the beginnings of all objects. Undefined while the bucket and the metadata differ: then nothing may be forgotten. */
+  /**
+   * Reads every table of contents. Undefined while the bucket and the metadata differ, since no remark may be dropped
+   * then.
+   */
   static async read(deps: MentionsDeps): Promise<Mentions | undefined> {
-    const { order, rows, reads } = deps;
-    // Nobody deletes meanwhile what has a name now.
+    const { commitLog, rows, reads } = deps;
+    // Hold the read watermark, so that no registered object is deleted meanwhile.
     const release = reads.begin();
     try {
       const { unnamed, missing, isNewer } = await takeInventory(deps);
-      if (isNewer || missing.length > 0 || !(await order.knowsAll())) return undefined;
-      const named = [...rows.objects()];
-      const mentions = new Mentions(named.reduce((sum, { entriesCount }) => sum + entriesCount, 0));
-      // Those without a name matter when the metadata is lost one day, and all is found again.
-      await mentions.#readAll(deps, [...named, ...unnamed]);
+      if (isNewer || missing.length > 0 || !(await commitLog.knowsAll())) return undefined;
+      const registered = [...rows.objects()];
+      const mentions = new Mentions(registered.reduce((sum, { entriesCount }) => sum + entriesCount, 0));
+      // Unregistered objects count too, since a rebuild would read them.
+      await mentions.#readAll(deps, [...registered, ...unnamed]);
       return mentions;
     } finally {
       release();
@@ -50,11 +53,11 @@ export class Mentions {
   }
 
   async #readAll(
-    { objects, order }: MentionsDeps,
+    { objects, commitLog }: MentionsDeps,
     all: readonly (Pick<LogObject, 'name'> & Partial<Pick<LogObject, 'number'>>)[],
   ): Promise<void> {
     for (let at = 0; at < all.length; at += limits.bucketMentionsReadConcurrencyMax) {
-      if (order.isOver) throw new CairnError('unavailable', 'this node is joining the others anew');
+      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended");
       const step = all.slice(at, at + limits.bucketMentionsReadConcurrencyMax);
       await Promise.all(
         step.map(async ({ name, number }) => {
@@ -73,20 +76,20 @@ export class Mentions {
   async #add(contents: Contents): Promise<void> {
     let count = 0;
     for (const entry of contents.entries()) {
-      if ('collectable' in entry) (entry.collectable ? this.#parts : this.#kept).add(entry.hash);
+      if ('collectable' in entry) (entry.collectable ? this.#collectable : this.#standalone).add(entry.hash);
       if (++count % limits.compactionStepRecordsMax === 0) await new Promise<void>(nextTurn);
     }
   }
 
-  /** Whether it knows all that the object says. */
+  /** Whether the filters include this object's entries. */
   covers({ number }: Pick<LogObject, 'number'>): boolean {
     return this.#objects.has(number);
   }
 
-  /** Whether one of the objects may say otherwise of a blob than its row, which is undefined if the blob is gone. */
+  /** Whether some object may contradict the blob's row, which is undefined for a deleted blob. */
   contradict(hash: BlobHash, row: BlobRow | undefined): boolean {
-    const [isKept, isPart] = [this.#kept.mayHold(hash), this.#parts.mayHold(hash)];
-    if (row === undefined) return isKept || isPart;
-    return row.damaged === true || (row.collectable ? isKept : isPart);
+    const [isStandalone, isCollectable] = [this.#standalone.mayHold(hash), this.#collectable.mayHold(hash)];
+    if (row === undefined) return isStandalone || isCollectable;
+    return row.damaged === true || (row.collectable ? isStandalone : isCollectable);
   }
 }

@@ -1,6 +1,6 @@
-// Reads all blobs of a bucket again when somebody asks for it, past the cache, and checks them against their checksums and hashes. It
-// goes through the objects one by one, since small blobs share them. What is damaged counts as missing from then on, on all nodes.
-// A blob that was marked as damaged and is whole again, as after its object was undeleted, is stored again from those bytes.
+// On-demand scrubbing of a bucket: reads every blob, bypassing the cache, and verifies its checksums and hash. It
+// proceeds by object, since small blobs share objects. A damaged blob counts as missing on all nodes from then on. A
+// blob marked as damaged that is intact again, as after its object was undeleted, is stored again from those bytes.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -12,7 +12,7 @@ import { createHasher, digestBlob } from '../../../lib/blake3/hasher.js';
 import type { ObjectStore } from '../../../lib/object-store/object-store.js';
 import type { BlobRow } from '../../cas/rows/blob-table.js';
 import type { Scrubbed, ScrubOptions } from '../../cas/scrub/scrubber.js';
-import { decodeOwnObject } from '../format/large-object.js';
+import { decodeLargeObjectRecord } from '../format/large-object.js';
 import { Contents } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
 import type { LogObject, ObjectRows } from '../log/object-rows.js';
@@ -22,7 +22,10 @@ export interface ObjectScrubberDeps {
   readonly objects: Pick<ObjectStore, 'get'>;
   readonly rows: ObjectRows;
   readonly reads: OpenReads;
-  /** Has the copy at this place count as missing. Returns `unavailable` if the session is over, so that nobody knows. */
+  /**
+   * Marks the copy as damaged. Returns an `unavailable` error if the session has ended, which leaves the damage
+   * unconfirmed.
+   */
   readonly damaged: (hash: BlobHash, row: BlobRow, error: unknown) => Promise<CairnError>;
   /** Undefined for a check that changes nothing. */
   readonly storeAgain?: BlobStore['write'] | undefined;
@@ -35,7 +38,7 @@ export class ObjectScrubber {
     this.#deps = deps;
   }
 
-  /** Fails with `canceled` when the signal is raised. What is damaged counts as missing when this resolves. */
+  /** Fails with `canceled` if the signal aborts. Damaged blobs count as missing by the time this resolves. */
   async scrub({ signal, onProgress = () => {} }: ScrubOptions): Promise<Scrubbed> {
     let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
     const release = this.#deps.reads.begin();
@@ -55,7 +58,7 @@ export class ObjectScrubber {
     }
   }
 
-  /** One answer for each blob whose row points into the object. */
+  /** Yields a result for each blob whose row points into the object. */
   async *#checkObject(object: LogObject): AsyncGenerator<{ readonly size: number; readonly isDamaged: boolean }> {
     const { objects, rows, damaged } = this.#deps;
     const errors: Promise<CairnError>[] = [];
@@ -70,21 +73,21 @@ export class ObjectScrubber {
       const error =
         contents === undefined ? new CairnError('corrupt', `${object.name} is missing or damaged`) : failure;
       if (error !== undefined) {
-        const told = damaged(hash, row, error);
-        told.catch(() => {});
-        errors.push(told);
+        const marked = damaged(hash, row, error);
+        marked.catch(() => {});
+        errors.push(marked);
       }
       yield { size: row.size, isDamaged: error !== undefined };
     }
     for (const error of await Promise.all(errors)) if (errorCode(error) === 'unavailable') throw error;
   }
 
-  /** Returns whether the blob was whole, and counts as present again. */
+  /** Stores a blob again that is marked as damaged but intact. Returns whether it did. */
   async #recover(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<boolean> {
     const { rows, storeAgain } = this.#deps;
     if (storeAgain === undefined || (await this.#findDamage(object, bytes, hash, row)) !== undefined) return false;
     const record = recordIn(bytes, row.offset, object.name)!;
-    const pieces = row.large ? this.#readOwn(decodeOwnObject(record)) : [record.payload];
+    const pieces = row.large ? this.#readLarge(decodeLargeObjectRecord(record)) : [record.payload];
     async function* source() {
       yield* pieces;
       if (!rows.isAt(hash, row)) throw new CairnError('conflict', 'the blob was deleted or stored again meanwhile');
@@ -98,7 +101,7 @@ export class ObjectScrubber {
     }
   }
 
-  /** Where the object itself does not tell. */
+  /** The fallback for an object whose table of contents is unreadable. */
   *#rowsInto({ number }: LogObject): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
     const found: { readonly hash: BlobHash; readonly row: BlobRow }[] = [];
     this.#deps.rows.catalog.table.forEach((hash, row) => {
@@ -110,19 +113,22 @@ export class ObjectScrubber {
   async #findDamage(object: LogObject, bytes: Uint8Array, hash: BlobHash, row: BlobRow): Promise<unknown> {
     const record = recordIn(bytes, row.offset, object.name);
     if (record === undefined) return new CairnError('corrupt', `${object.name} is damaged at ${row.offset}`);
-    const actual = row.large ? await this.#hashOwn(decodeOwnObject(record)) : digestBlob(record.payload).hash;
+    const actual = row.large ? await this.#hashLarge(decodeLargeObjectRecord(record)) : digestBlob(record.payload).hash;
     if (hashesEqual(actual, hash)) return undefined;
-    return new CairnError('corrupt', `${formatHash(hash)} has other bytes in the bucket`);
+    return new CairnError('corrupt', `${formatHash(hash)} does not match its hash in the bucket`);
   }
 
-  async #hashOwn(own: ReturnType<typeof decodeOwnObject>): Promise<BlobHash> {
+  async #hashLarge(large: ReturnType<typeof decodeLargeObjectRecord>): Promise<BlobHash> {
     const hasher = createHasher();
-    for await (const bytes of this.#readOwn(own)) hasher.update(bytes);
+    for await (const bytes of this.#readLarge(large)) hasher.update(bytes);
     return hasher.digest().hash;
   }
 
   /** Ends early if the object is shorter than the blob, or gone. */
-  async *#readOwn({ object, digest: { size } }: ReturnType<typeof decodeOwnObject>): AsyncGenerator<Uint8Array> {
+  async *#readLarge({
+    object,
+    digest: { size },
+  }: ReturnType<typeof decodeLargeObjectRecord>): AsyncGenerator<Uint8Array> {
     for (let start = 0; start < size; start += limits.bucketScrubReadBytes) {
       const end = Math.min(size, start + limits.bucketScrubReadBytes);
       const bytes = await this.#deps.objects.get(object, { start, end });
@@ -146,7 +152,7 @@ function* entriesOf(
   { catalog }: ObjectRows,
 ): Generator<{ readonly hash: BlobHash; readonly row: BlobRow }> {
   for (const entry of contents.entries()) {
-    if (entry.kind !== 'packed' && entry.kind !== 'own') continue;
+    if (entry.kind !== 'packed' && entry.kind !== 'large') continue;
     const row = catalog.find(entry.hash);
     if (row?.segment === number && row.offset === entry.offset) yield { hash: entry.hash, row };
   }

@@ -1,10 +1,11 @@
-// Gathers small objects of the log into larger ones, and leaves dead blobs behind. Any node may pack any objects: the pack gets its
-// place only if all that it replaces are still named, and in the same step these are named no more. Nodes that know the old objects
-// move their rows. One that meets only the pack must come to the same rows, so a pack also has remarks: what the objects have said
-// about blobs that lie elsewhere, and about deleted ones that an older object may still have.
+// Packing is the bucket's compaction: it merges small log objects into larger ones and drops dead blobs. Any node may
+// pack any objects. One transaction registers the pack and unregisters the objects it replaces, on condition that all
+// are still registered. A node that sees only the pack must reach the same rows as one that saw the originals, so a
+// pack also carries remarks: the flags of blobs stored elsewhere, and tombstones for blobs that an older object may
+// still hold.
 //
-// Remarks would add up with every blob that was ever deleted. So when many have come, it is looked once what all objects mention, and
-// objects that are mostly remarks are packed again, without those that nothing contradicts any more.
+// Remarks would accumulate with every deletion. When there are many, the packer reads what all objects mention (see
+// `Mentions`), and repacks the objects that are mostly remarks without those that nothing contradicts.
 
 import { hashKey } from '../../../base/digest.js';
 import { errorCode } from '../../../base/errors.js';
@@ -19,21 +20,21 @@ import { Contents, type Entry, encodeLogObject, isPlaced, type LogItem } from '.
 import { recordIn } from '../format/record-in.js';
 import { type InlineObjects, readInlineObject } from '../log/inline-objects.js';
 import type { LogObject } from '../log/object-rows.js';
-import type { OwnChanges } from '../log/session-changes.js';
+import type { SessionChanges } from '../log/session-changes.js';
 import { Mentions, type MentionsDeps } from './mentions.js';
 import { readContents } from './orphans.js';
 
 export interface PackerDeps extends MentionsDeps {
   readonly objects: Pick<ObjectStore, 'get' | 'delete' | 'list'>;
   readonly inline: Pick<InlineObjects, 'put' | 'add'>;
-  readonly changes: OwnChanges;
+  readonly changes: SessionChanges;
   readonly session: string;
-  /** So many remarks must have come before it is looked which are needed. */
+  /** The number of new remarks that triggers a scan for obsolete ones. */
   readonly remarksMin: number;
 }
 
-/** The same as a part of all blobs: to look costs about as much as a first start does. */
-const remarksPartMin = 0.25;
+/** The same threshold as a fraction of all rows, since a scan costs about as much as a start without a checkpoint. */
+const remarksFractionMin = 0.25;
 
 interface Source {
   readonly object: LogObject;
@@ -43,9 +44,9 @@ interface Source {
 
 export class Packer {
   readonly #deps: PackerDeps;
-  /** Objects that cannot be read as a whole, or have damaged blobs, by name. */
-  readonly #spared = new Set<string>();
-  /** How many remarks there were after the last look, or fewer since. */
+  /** Names of objects that are unreadable or contain damaged blobs. */
+  readonly #skipped = new Set<string>();
+  /** The lowest number of remarks since the last scan. */
   #remarksKept = 0;
   #count = 0;
 
@@ -53,7 +54,7 @@ export class Packer {
     this.#deps = deps;
   }
 
-  /** Packs once, if that is worth it. Returns whether it was. */
+  /** Runs one round of packing if it is worthwhile. Returns whether it did any work. */
   async packSome(): Promise<boolean> {
     const chosen = choosePack(this.#candidates());
     if (chosen.length === 0) return this.#forgetRemarks();
@@ -69,7 +70,9 @@ export class Packer {
     }
   }
 
-  /** Packs every object that holds bytes of deleted or replaced blobs, whichever node looks after it. Returns how many are left. */
+  /**
+   * Repacks every object that holds deleted or replaced blobs, whichever node maintains it. Returns how many remain.
+   */
   async purge(): Promise<number> {
     const { objects, rows } = this.#deps;
     const dead: (LogObject & Candidate)[] = [];
@@ -81,48 +84,48 @@ export class Packer {
       const contents = await readContents(objects, object.name);
       if ([...(contents?.entries() ?? [])].some(isDead)) dead.push(object);
     }
-    for (const some of splitPacks(dead)) {
-      // One object that cannot be packed must not keep the others.
-      if (!(await this.#packAll(some))) for (const one of some) await this.#packAll([one]);
+    for (const batch of splitPacks(dead)) {
+      // One object that cannot be packed must not block the others.
+      if (!(await this.#packAll(batch))) for (const one of batch) await this.#packAll([one]);
     }
     return dead.filter(({ name }) => rows.has(name)).length;
   }
 
-  /** Returns whether it has looked which remarks are needed. */
+  /** Drops obsolete remarks if enough have accumulated. Returns whether it scanned for them. */
   async #forgetRemarks(): Promise<boolean> {
     const { rows, remarksMin } = this.#deps;
     const countAll = () => this.#candidates().reduce((sum, { remarksCount }) => sum + remarksCount, 0);
     const count = countAll();
     this.#remarksKept = Math.min(this.#remarksKept, count);
-    const isDue = count - this.#remarksKept >= Math.max(remarksMin, remarksPartMin * rows.catalog.usage.rows);
+    const isDue = count - this.#remarksKept >= Math.max(remarksMin, remarksFractionMin * rows.catalog.usage.rows);
     const mentions = isDue ? await Mentions.read(this.#deps) : undefined;
     if (mentions === undefined) return false;
     const isFull = ({ entriesCount, remarksCount }: LogObject) => 2 * remarksCount > entriesCount;
-    for (const some of splitPacks(this.#candidates().filter(isFull))) await this.#packAll(some, mentions);
+    for (const batch of splitPacks(this.#candidates().filter(isFull))) await this.#packAll(batch, mentions);
     this.#remarksKept = countAll();
     return true;
   }
 
   async #packAll(chosen: readonly LogObject[], mentions?: Mentions): Promise<boolean> {
-    const { order } = this.#deps;
-    // While the metadata is away, a pack gets no place.
-    await order.catchUp();
+    const { commitLog } = this.#deps;
+    // Fail early if the metadata is unreachable, since the pack could not be registered.
+    await commitLog.catchUp();
     const sources: Source[] = [];
     for (const object of chosen) {
-      if (order.isOver) return false;
+      if (commitLog.isOver) return false;
       const source = await this.#read(object);
-      if (source === undefined) this.#spared.add(object.name);
+      if (source === undefined) this.#skipped.add(object.name);
       else sources.push(source);
     }
-    // A node that knows too little would leave out what others need: all blobs of an object that it could not read before.
-    await order.knowsAll();
-    const known = sources.filter(({ object }) => !order.isLost(object.name));
+    // This node has no rows for an object that it failed to read earlier, so packing it would drop live blobs.
+    await commitLog.knowsAll();
+    const known = sources.filter(({ object }) => !commitLog.isLost(object.name));
     return known.length > 0 && this.#pack(known, mentions);
   }
 
   #candidates(): (LogObject & Candidate)[] {
-    const { order } = this.#deps;
-    return this.#measured(({ name }) => !this.#spared.has(name) && order.looksAfter(sessionOf(name)));
+    const { commitLog } = this.#deps;
+    return this.#measured(({ name }) => !this.#skipped.has(name) && commitLog.maintains(sessionOf(name)));
   }
 
   #measured(isWanted: (object: LogObject) => boolean): (LogObject & Candidate)[] {
@@ -146,17 +149,17 @@ export class Packer {
   }
 
   async #pack(sources: readonly Source[], mentions: Mentions | undefined): Promise<boolean> {
-    const { objects, inline, order, changes, session } = this.#deps;
-    // All rows are looked at in one step, that of this revision.
-    const revision = order.applied;
-    const items = this.#gather(sources, mentions);
+    const { objects, inline, commitLog, changes, session } = this.#deps;
+    // Collect the items without yielding, so that all reflect this revision.
+    const revision = commitLog.applied;
+    const items = this.#collectItems(sources, mentions);
     if (items === undefined) return false;
     const replaces = sources.map(({ object }) => object.name);
     const name = logName(session, `p${++this.#count}`, changes.confirmed);
     const { bytes, contents } = encodeLogObject(name, { revision, replaces }, items);
     const isStored = await inline.put(name, { bytes, contents });
     let isApplied = false;
-    order.expect(name, {
+    commitLog.expect(name, {
       contents,
       onEntry() {},
       onApplied: () => {
@@ -183,20 +186,20 @@ export class Packer {
         await objects.delete([name]);
         return false;
       }
-      await order.until(() => isApplied);
+      await commitLog.until(() => isApplied);
       if (!isStored) inline.add(name);
     } finally {
-      order.forgetWitness(name);
+      commitLog.removeObserver(name);
     }
     return true;
   }
 
-  /** What the pack has to say. Undefined if an object must be left as it is. */
-  #gather(sources: readonly Source[], mentions: Mentions | undefined): LogItem[] | undefined {
+  /** The pack's entries and records. Undefined if a source has a damaged live blob and must be left alone. */
+  #collectItems(sources: readonly Source[], mentions: Mentions | undefined): LogItem[] | undefined {
     const { rows } = this.#deps;
     const { catalog } = rows;
     const numbers = new Set(sources.map(({ object }) => object.number));
-    /** Where the oldest object stands that stays, and may say anything. */
+    /** The position of the oldest object that is neither replaced nor covered by `mentions`. */
     let oldestUnknown = Number.POSITIVE_INFINITY;
     for (const other of rows.objects()) {
       if (!numbers.has(other.number) && !mentions?.covers(other)) {
@@ -205,7 +208,7 @@ export class Packer {
     }
     const items: LogItem[] = [];
     /** By `hashKey`. */
-    const said = new Set<string>();
+    const remarked = new Set<string>();
     for (const { object, bytes, contents } of sources) {
       for (const entry of contents.entries()) {
         const { hash, kind } = entry;
@@ -214,7 +217,7 @@ export class Packer {
           if (row.segment !== object.number || !isPlaced(entry) || row.offset !== entry.offset) continue;
           const record = row.damaged ? undefined : recordIn(bytes, row.offset, object.name);
           if (record === undefined) {
-            this.#spared.add(object.name);
+            this.#skipped.add(object.name);
             return undefined;
           }
           const { collectable, size } = row;
@@ -225,12 +228,12 @@ export class Packer {
           continue;
         }
         const key = hashKey(hash);
-        if (said.has(key) || (row === undefined && kind !== 'deleted')) continue;
-        // What came later than this knew better.
+        if (remarked.has(key) || (row === undefined && kind !== 'deleted')) continue;
+        // Only an object at or before this position can contradict the remark.
         const position = row === undefined ? object.position : rows.object(row.segment)?.position;
         const isNeeded = position === undefined || oldestUnknown <= position || mentions?.contradict(hash, row);
         if (!isNeeded) continue;
-        said.add(key);
+        remarked.add(key);
         if (row !== undefined) {
           items.push({ entry: { kind: 'elsewhere', hash, collectable: row.collectable, damaged: row.damaged } });
         } else if (kind === 'deleted') {
@@ -238,20 +241,20 @@ export class Packer {
         }
       }
     }
-    // Notes lie side by side: whoever wants all of them need not fetch the blobs between them.
-    const isBlob = ({ entry }: LogItem) => Number(entry.kind !== 'note');
+    // Keep key records contiguous, so that listing them fetches no blobs.
+    const isBlob = ({ entry }: LogItem) => Number(entry.kind !== 'keyRecord');
     return items.sort((a, b) => isBlob(a) - isBlob(b));
   }
 }
 
 interface Candidate extends Pick<LogObject, 'bytes'> {
-  /** The most that a pack would take over: what rows point to, and what the object says of others. */
+  /** An upper bound on the bytes that a pack would copy: the live records and the table of contents. */
   readonly liveBytes: number;
 }
 
 /**
- * Which objects are worth packing together. Small ones go first, and a larger one only joins as many bytes as it has itself: so each
- * byte is copied a few times at most. An object that is mostly dead goes alone, and so shrinks by half.
+ * Size-tiered selection. Small objects come first, and a larger one joins only a pack that already has as many bytes,
+ * which bounds write amplification. Otherwise an object that is mostly dead is packed alone, which at least halves it.
  */
 export function choosePack<T extends Candidate>(candidates: readonly T[]): T[] {
   const { bucketPackBytesMax, bucketPackObjectsCountMin, bucketPackObjectsCountMax, bucketCommitBytesMax } = limits;
@@ -274,22 +277,22 @@ export function choosePack<T extends Candidate>(candidates: readonly T[]): T[] {
   return bySize.filter(({ bytes, liveBytes }) => bytes > bucketCommitBytesMax / 4 && liveBytes < bytes / 2).slice(0, 1);
 }
 
-/** Splits objects so that each run of them is small enough for a pack. */
+/** Splits the objects into runs that each fit one pack. */
 function* splitPacks<T extends Candidate>(candidates: readonly T[]): Generator<T[]> {
   const { bucketPackBytesMax, bucketPackObjectsCountMax, bucketPackReadBytesMax } = limits;
-  let some: T[] = [];
+  let batch: T[] = [];
   let [total, read] = [0, 0];
   for (const candidate of candidates) {
     const { bytes, liveBytes } = candidate;
     if (bytes > bucketPackReadBytesMax) continue;
     const isFull = total + liveBytes > bucketPackBytesMax || read + bytes > bucketPackReadBytesMax;
-    if (isFull || some.length === bucketPackObjectsCountMax) {
-      if (some.length > 0) yield some;
-      some = [];
+    if (isFull || batch.length === bucketPackObjectsCountMax) {
+      if (batch.length > 0) yield batch;
+      batch = [];
       [total, read] = [0, 0];
     }
-    some.push(candidate);
+    batch.push(candidate);
     [total, read] = [total + liveBytes, read + bytes];
   }
-  if (some.length > 0) yield some;
+  if (batch.length > 0) yield batch;
 }

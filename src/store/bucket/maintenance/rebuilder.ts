@@ -1,8 +1,8 @@
-// Takes the bucket's word for which blobs there are: stores again what only objects have that the metadata does not name. So everything
-// is found again when the metadata was lost, or restored from an older backup. Other nodes may go on meanwhile.
+// Rebuilds the blob index from the bucket's contents after the metadata was lost or restored from a backup: it commits
+// the blobs of all unregistered objects again. Other nodes may keep running.
 //
-// Objects are taken in from the oldest on, and each is deleted when its blobs are stored, so that a rebuild that was broken off goes on
-// where it was. Blobs stay deleted if a deletion is found that knew them.
+// Objects are imported oldest first, and each is deleted once its blobs are committed, so an interrupted rebuild can
+// resume. A blob stays deleted if a later tombstone for it is found.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -15,28 +15,28 @@ import type { KvStore } from '../../../meta/kv.js';
 import { packedBlobRecord } from '../../cas/rows/blob-records.js';
 import type { Deletions } from '../delete/deletions.js';
 import { headKey, noDifference, objectKey } from '../format/commit-log-rows.js';
-import { decodeOwnObject } from '../format/large-object.js';
+import { decodeLargeObjectRecord } from '../format/large-object.js';
 import { Contents, isPlaced, type LogItem, type PlacedEntry } from '../format/log-object.js';
 import { recordIn } from '../format/record-in.js';
-import type { SharedOrder } from '../log/commit-log.js';
+import type { CommitLog } from '../log/commit-log.js';
 import type { GenerationFence } from '../log/generation-fence.js';
 import type { Heartbeat } from '../log/heartbeat.js';
 import type { LogObject } from '../log/object-rows.js';
-import type { OwnChanges } from '../log/session-changes.js';
+import type { SessionChanges } from '../log/session-changes.js';
 import type { SessionStore } from '../session-store.js';
-import { type FindCopyDeps, hasCopy, hasObject } from './find-in-bucket.js';
+import { type FindInBucketDeps, hasCopy, hasObject } from './find-in-bucket.js';
 import { takeInventory } from './inventory.js';
-import { findLostBlobs, type LostBlob, noteDifference } from './lost-objects.js';
+import { findLostBlobs, type LostBlob, publishDifference } from './lost-objects.js';
 import { readContents } from './orphans.js';
 
-export interface RebuilderDeps extends FindCopyDeps {
+export interface RebuilderDeps extends FindInBucketDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
   readonly objects: Pick<ObjectStore, 'list' | 'get' | 'delete'>;
-  readonly order: SharedOrder;
+  readonly commitLog: CommitLog;
   readonly heartbeat: Pick<Heartbeat, 'hears'>;
   readonly fence: Pick<GenerationFence, 'refuseOtherDeployment' | 'isSuperseded' | 'takeOver'>;
-  readonly changes: OwnChanges;
-  readonly store: Pick<SessionStore, 'takeIn'>;
+  readonly changes: SessionChanges;
+  readonly store: Pick<SessionStore, 'importEntry'>;
   readonly deletions: Pick<Deletions, 'delete'>;
   readonly clock: Clock;
   readonly session: string;
@@ -44,33 +44,33 @@ export interface RebuilderDeps extends FindCopyDeps {
 
 export interface RebuildOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Called before anything is taken in, if the metadata has forgotten something. */
+  /** Called before the import if the metadata is older than the bucket. */
   readonly onForgetful?: () => Promise<void>;
-  /** Told how many bytes of objects there are to look at, and of each that was. */
+  /** `onFound` gets the total size of the objects to import, and `onDone` the size of each finished one. */
   readonly onFound?: (bytes: number) => void;
   readonly onDone?: (bytes: number) => void;
 }
 
 export interface Rebuilt {
-  /** Blobs that the metadata did not know, and their bytes. */
+  /** The number and total size of the recovered blobs. */
   readonly blobs: number;
   readonly bytes: number;
-  /** Blobs that it knew, and that are not in the bucket any more. */
+  /** The number of indexed blobs that are no longer in the bucket. */
   readonly lost: number;
 }
 
-/** What the objects that the metadata does not name say of each other. */
-class Unnamed {
-  /** In the order in which they were made, after `sort`. */
+/** The unregistered objects, with the replacements and tombstones that apply to them. */
+class Unregistered {
+  /** Oldest first, after `sort`. */
   readonly objects: { readonly name: string; readonly bytes: number; readonly revision: number }[] = [];
-  /** Those whose blobs others have, too. */
+  /** Objects that an unregistered pack replaces. */
   readonly replaced = new Set<string>();
-  /** The latest revision that was known to whoever has deleted the blob, by `hashKey`. */
+  /** By `hashKey`: the latest revision that a node had applied when it deleted the blob. */
   readonly #deletions = new Map<string, number>();
 
-  add({ name, sizeBytes: bytes }: StoredObject, contents: Contents, isUnnamed: (name: string) => boolean): void {
+  add({ name, sizeBytes: bytes }: StoredObject, contents: Contents, isUnregistered: (name: string) => boolean): void {
     this.objects.push({ name, bytes, revision: contents.revision });
-    for (const other of contents.replaces) if (isUnnamed(other)) this.replaced.add(other);
+    for (const other of contents.replaces) if (isUnregistered(other)) this.replaced.add(other);
     this.addDeletions(contents);
   }
 
@@ -90,7 +90,7 @@ class Unnamed {
   /** Whether the blob was deleted after the object was made. */
   isDeletedSince(hash: BlobHash, { revision, replaces }: Contents): boolean {
     const deletedAt = this.#deletions.get(hashKey(hash)) ?? -1;
-    // A pack has its blobs as they were at its revision, and a commit comes after it.
+    // A pack holds its blobs as of its revision, while a commit takes effect after its revision.
     return replaces.length > 0 ? deletedAt >= revision : deletedAt > revision;
   }
 }
@@ -103,8 +103,8 @@ export class Rebuilder {
   }
 
   /**
-   * Resolves when the metadata names all that can be read. May be called again after a failure. `failed_precondition` while servers
-   * with other metadata use the bucket.
+   * Resolves when every readable blob is indexed. May be retried after a failure. Fails with `failed_precondition`
+   * while servers with other metadata use the bucket.
    */
   async rebuild({
     signal,
@@ -124,37 +124,37 @@ export class Rebuilder {
     for (const { name, bytes } of found.objects) {
       refuseWhenCanceled(signal);
       if (!found.replaced.has(name)) {
-        const taken = await this.#takeIn(name, found, isMissing);
+        const taken = await this.#importObject(name, found, isMissing);
         rebuilt = { blobs: rebuilt.blobs + taken.blobs, bytes: rebuilt.bytes + taken.bytes };
       }
       await objects.delete([name]);
       onDone(bytes);
     }
-    // Not before all is taken in: an object that is not would seem to be older than these deletions.
+    // Only after the import: these tombstones would otherwise hide copies in objects that are not imported yet.
     const lost = await this.#forget(await findLostBlobs(this.#deps, isMissing));
     await this.#dropObjects(missing);
     await fence.takeOver();
-    await noteDifference(kv, noDifference);
+    await publishDifference(kv, noDifference);
     return { ...rebuilt, lost };
   }
 
-  /** Servers that were killed, or that the metadata knows from a backup, seem to live until nothing was heard of them for long. */
+  /** Waits for silent sessions to expire: those of crashed servers, and those restored from a backup. */
   async #awaitSilent(signal: AbortSignal | undefined): Promise<void> {
-    const { order, heartbeat, clock, session } = this.#deps;
-    while (order.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
+    const { commitLog, heartbeat, clock, session } = this.#deps;
+    while (commitLog.sessions.some((other) => other !== session && !heartbeat.hears(other))) {
       refuseWhenCanceled(signal);
-      if (order.isOver) throw new CairnError('unavailable', 'this node is joining the others anew: try again');
+      if (commitLog.isOver) throw new CairnError('unavailable', "this node's session has ended; try again");
       await sleep(clock, limits.bucketBeatMilliseconds / 4, signal);
     }
   }
 
-  /** Leaves out objects that cannot be read. They stay as they are. */
-  async #readAll(unnamed: readonly StoredObject[], signal: AbortSignal | undefined): Promise<Unnamed> {
-    const found = new Unnamed();
+  /** Skips unreadable objects and leaves them in the bucket. */
+  async #readAll(unnamed: readonly StoredObject[], signal: AbortSignal | undefined): Promise<Unregistered> {
+    const found = new Unregistered();
     if (unnamed.length === 0) return found;
     const names = new Set(unnamed.map(({ name }) => name));
     await this.#readEach(unnamed, signal, (object, contents) => found.add(object, contents, (name) => names.has(name)));
-    // What was deleted since is told by the others.
+    // Registered objects hold the later tombstones.
     await this.#readEach([...this.#deps.rows.objects()], signal, (_, contents) => found.addDeletions(contents));
     return found.sort();
   }
@@ -184,19 +184,19 @@ export class Rebuilder {
     }
   }
 
-  /** Deletes blobs, but for those that somebody has stored again. Returns how many. */
+  /** Deletes the lost blobs, except those that were stored again. Returns how many it deleted. */
   async #forget(lost: readonly LostBlob[]): Promise<number> {
     const { rows, deletions } = this.#deps;
     const places = new Map(lost.map(({ hash, row }) => [hashKey(hash), row]));
-    // Until all nodes have agreed that a blob goes, their clients may be told that it is there, or store it.
+    // Until all nodes have voted, a client may store the blob again.
     const isHeld = (hash: BlobHash) => !rows.isAt(hash, places.get(hashKey(hash))!);
     const hashes = lost.map(({ hash }) => hash);
     return (await deletions.delete(hashes, { isHeld })).filter(Boolean).length;
   }
 
-  async #takeIn(
+  async #importObject(
     name: string,
-    found: Unnamed,
+    found: Unregistered,
     isMissing: ReadonlySet<number>,
   ): Promise<{ readonly blobs: number; readonly bytes: number }> {
     const bytes = await this.#deps.objects.get(name);
@@ -204,13 +204,15 @@ export class Rebuilder {
     if (bytes === undefined) return taken;
     const contents = new Contents(name, bytes);
     const isKnown = (entry: PlacedEntry) =>
-      entry.kind === 'note' ? this.#hasLaterNote(entry, contents, isMissing) : this.#isStored(entry, isMissing);
+      entry.kind === 'keyRecord'
+        ? this.#hasLaterKeyRecord(entry, contents, isMissing)
+        : this.#isStored(entry, isMissing);
     const take = async (entry: PlacedEntry) => {
       if (found.isDeletedSince(entry.hash, contents) || (await isKnown(entry))) return;
       const item = await this.#itemOf(entry, bytes, name);
       if (item === undefined) return;
-      await this.#deps.store.takeIn(entry.hash, item);
-      if (entry.kind === 'note') return;
+      await this.#deps.store.importEntry(entry.hash, item);
+      if (entry.kind === 'keyRecord') return;
       taken = { blobs: taken.blobs + 1, bytes: taken.bytes + entry.size };
     };
     const step: Promise<void>[] = [];
@@ -223,7 +225,7 @@ export class Rebuilder {
     return taken;
   }
 
-  #hasLaterNote({ hash }: PlacedEntry, { revision }: Contents, isMissing: ReadonlySet<number>): boolean {
+  #hasLaterKeyRecord({ hash }: PlacedEntry, { revision }: Contents, isMissing: ReadonlySet<number>): boolean {
     const { rows } = this.#deps;
     const row = rows.catalog.find(hash);
     if (row === undefined || row.damaged || isMissing.has(row.segment)) return false;
@@ -231,26 +233,26 @@ export class Rebuilder {
   }
 
   async #isStored({ hash, collectable }: PlacedEntry, isMissing: ReadonlySet<number>): Promise<boolean> {
-    const isPartOnly = this.#deps.rows.catalog.find(hash)?.collectable === true;
-    return (collectable === true || !isPartOnly) && (await hasCopy(this.#deps, hash, isMissing));
+    const isCollectable = this.#deps.rows.catalog.find(hash)?.collectable === true;
+    return (collectable === true || !isCollectable) && (await hasCopy(this.#deps, hash, isMissing));
   }
 
-  /** Undefined if its bytes are damaged, or gone. */
+  /** Undefined if the entry's bytes are damaged or gone. */
   async #itemOf(entry: PlacedEntry, bytes: Uint8Array, name: string): Promise<LogItem | undefined> {
     const { hash, size, kind } = entry;
-    const collectable = entry.collectable && this.#deps.rows.staysPart(hash);
+    const collectable = entry.collectable && this.#deps.rows.staysCollectable(hash);
     const record = recordIn(bytes, entry.offset, name);
     if (record === undefined) return undefined;
     if (kind === 'packed') {
       return { entry: { kind, hash, size, collectable }, record: packedBlobRecord(hash, record.payload, collectable) };
     }
-    if (kind === 'note') return { entry: { kind, hash, size, collectable }, record };
-    const own = decodeOwnObject(record);
-    const isThere = hashesEqual(own.digest.hash, hash) && (await hasObject(this.#deps.objects, own.object, size));
-    return isThere ? { entry: { kind, hash, size, collectable }, record } : undefined;
+    if (kind === 'keyRecord') return { entry: { kind, hash, size, collectable }, record };
+    const large = decodeLargeObjectRecord(record);
+    const isPresent = hashesEqual(large.digest.hash, hash) && (await hasObject(this.#deps.objects, large.object, size));
+    return isPresent ? { entry: { kind, hash, size, collectable }, record } : undefined;
   }
 
-  /** The metadata names these objects no more. */
+  /** Unregisters the objects. */
   async #dropObjects(missing: readonly LogObject[]): Promise<void> {
     const { changes, session } = this.#deps;
     const step = limits.kvOperationsCountMax / 2;

@@ -1,6 +1,6 @@
-// Handles of blobs on this disk. Every read checks the checksums of the blocks that it touches; there is no other way
-// to the bytes. A handle pins what it reads from: the log segment of a packed blob, the file of a large one. It reports
-// a blob as damaged only after it has read the place twice, since the first error may have come from memory or a cable.
+// Handles for reading local blobs. Every read verifies the checksums of the blocks it touches. A handle pins what it
+// reads: the log segment of a packed blob, or the file of a large one. It reports damage only after two failed reads,
+// since the first error may have been transient (memory, cabling).
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
@@ -11,22 +11,19 @@ import type { RecordReader } from '../../../lib/log/log.js';
 import type { LargeFile } from './large-file.js';
 
 function checkRange({ start, end }: ByteRange, digest: Digest): void {
-  assert(start >= 0 && start <= end && end <= digest.size, 'a read lies inside its blob');
+  assert(start >= 0 && start <= end && end <= digest.size, 'the range is inside the blob');
   assert(end - start <= limits.readBytesMax, 'a read is within readBytesMax');
 }
 
-/** The blob that has no bytes. */
+/** A handle for the empty blob. */
 export function emptyHandle(digest: Digest): BlobHandle {
   return { digest, localPath: undefined, read: async () => new Uint8Array(0), close: async () => {} };
 }
 
-/** Records that the blob is damaged, as `error` shows, and returns the error for its reader. */
+/** Records that the blob is damaged. Returns the error to throw to the reader. */
 export type DamageWitness = (error: unknown) => Promise<CairnError>;
 
-/**
- * Reads again after a first read has failed with `corrupt`. If the second
- * does, too, the blob is damaged. Other errors are thrown as they are.
- */
+/** Retries a read that failed with `corrupt`. A second such failure means damage. Other errors are rethrown. */
 async function readAgain(error: unknown, read: () => Promise<Uint8Array>, damaged: DamageWitness): Promise<Uint8Array> {
   if (errorCode(error) !== 'corrupt') throw error;
   try {
@@ -36,7 +33,7 @@ async function readAgain(error: unknown, read: () => Promise<Uint8Array>, damage
   }
 }
 
-/** A blob inside the log; its record was checked when it was opened. */
+/** A blob stored in the log. Its record's head was verified on opening. */
 export class PackedHandle implements BlobHandle {
   readonly localPath = undefined;
 
@@ -60,7 +57,7 @@ export class PackedHandle implements BlobHandle {
   }
 }
 
-/** The owner of the file that a handle reads. It may lend the same file to several handles. */
+/** Owns the file that a handle reads, and may share it among several handles. */
 export interface LargeFileOwner {
   /** Called once, when the handle is closed. */
   release(): Promise<void>;

@@ -1,7 +1,6 @@
-// A run of a large blob's checksum table in memory. If a read covers only a part of a block, the
-// whole block is read and checked, and the checksums of its pieces are remembered. Later reads
-// of parts of the block then read and check only the pieces that they touch. Checksums of pieces
-// are remembered only if together they give the block's, so they are as good as the table.
+// An in-memory page of a large blob's checksum table. The first partial read of a block reads and verifies the whole
+// block, and caches a checksum for each of its pieces. Later partial reads then read and verify only the pieces they
+// touch. Piece checksums are cached only if they combine to the block's, so they are as trustworthy as the table.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -19,8 +18,8 @@ export function checksumPageBytes(blocks: number): number {
 
 export class ChecksumPage {
   /**
-   * The checksums of each block's pieces, 0 if not known. A block with
-   * a piece whose checksum really is 0 is always checked as a whole.
+   * The checksums of each block's pieces; 0 if unknown. A block with a true piece checksum of 0 is always verified
+   * whole.
    */
   #pieces: Uint32Array | undefined;
   readonly #blocks: number;
@@ -38,15 +37,15 @@ export class ChecksumPage {
     return firstBlock >= this.firstBlock && blockEnd <= this.firstBlock + this.#blocks;
   }
 
-  /**
-   * Whether the checksums of pieces are known at both ends of a range. Then these
-   * blocks have been read before, so the system is likely to have them in memory.
-   */
+  /** Whether the blocks at both ends of a range have been read before, and so are probably in the page cache. */
   isFamiliar({ start, end }: ByteRange): boolean {
     return this.#knows(Math.floor(start / blockBytes)) && this.#knows(Math.floor((end - 1) / blockBytes));
   }
 
-  /** What has to be read of a blob of `size` bytes to check a range of it: whole blocks, or known pieces at its ends. */
+  /**
+   * The range to read in order to verify `range`: rounded to whole blocks, or to pieces where their checksums are
+   * known.
+   */
   extent({ start, end }: ByteRange, size: number): ByteRange {
     const startUnit = this.#unit(Math.floor(start / blockBytes));
     const endUnit = this.#unit(Math.floor((end - 1) / blockBytes));
@@ -54,8 +53,8 @@ export class ChecksumPage {
   }
 
   /**
-   * Checks the bytes that were read for the extent of a range. Throws `corrupt`, naming
-   * `what`, if they are damaged. Remembers the pieces of blocks that the range covers in part.
+   * Verifies the bytes read for a range's extent, and caches the piece checksums of partly covered blocks. Throws
+   * `corrupt`, naming `what`, on a mismatch.
    */
   verify(bytes: Uint8Array, extent: ByteRange, range: ByteRange, what: string): void {
     for (let from = extent.start; from < extent.end; ) {
@@ -110,9 +109,8 @@ export class ChecksumPage {
 }
 
 /**
- * CRC-32 is linear. The checksum of two runs in a row is that of the second, combined by
- * exclusive or with that of the first after it has passed over as many zero bytes as the second
- * run has. This table says what becomes of each byte of a checksum that passes over one piece.
+ * CRC-32 is linear: the checksum of a concatenation is that of the second run, XORed with that of the first advanced
+ * over as many zero bytes as the second has. This table advances each byte of a checksum over one piece.
  */
 let passing: Uint32Array | undefined;
 

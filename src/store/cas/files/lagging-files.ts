@@ -1,6 +1,6 @@
-// Large files that lag behind the log, which happens only in `memory` durability. Some may not be durable
-// yet, although the record that refers to them is. Others are not needed any more, but must not be
-// unlinked until the record that says so is durable. `settle` syncs the former and removes the latter.
+// Large files that lag behind the log, which happens only in `memory` durability. A new file may not be durable yet,
+// and an obsolete one must not be unlinked until the record that obsoletes it is durable. `settle` syncs the former and
+// removes the latter.
 
 import type { SyncFailure } from '../sync-failure.js';
 import type { LargeFileName, LargeFiles } from './large-files.js';
@@ -14,7 +14,7 @@ export class LaggingFiles {
     this.#unsynced.add(name);
   }
 
-  /** The file has no record after all. */
+  /** Called if appending the file's record has failed. */
   forgetUnsynced(name: LargeFileName): void {
     this.#unsynced.delete(name);
   }

@@ -1,7 +1,6 @@
-// The open file of a large blob, with the checksums that are known so far. Any number of readers
-// may share it. The checksum table is the payload of the blob's record in the log. A table that
-// fits into memory is read whole at the first read, and the record is closed, so that it pins no
-// segment. Of a larger table some pages are kept, and the record stays open to read others.
+// The open file of a large blob, shared by any number of readers, with its cached checksums. The checksum table is the
+// payload of the blob's log record. A table that fits in memory is loaded on the first read, and the record is closed
+// so that it pins no segment. For a larger table, some pages are cached and the record stays open.
 
 import { allDone } from '../../../base/async/all-done.js';
 import type { Digest } from '../../../base/digest.js';
@@ -19,7 +18,7 @@ const keptBlocksMax = checksumPagesCountMax * checksumPageBlocks;
 export interface LargeFileDeps {
   readonly digest: Digest;
   readonly file: Pick<OpenFile, 'path' | 'read' | 'readNow'>;
-  /** The large file closes it. */
+  /** Owned and closed by the `LargeFile`. */
   readonly record: RecordReader;
   readonly closeFile: () => Promise<void>;
 }
@@ -35,7 +34,7 @@ export class LargeFile {
   readonly #file: LargeFileDeps['file'];
   readonly #record: RecordReader;
   readonly #closeFile: () => Promise<void>;
-  /** The page that was loaded last comes first. */
+  /** Most recently loaded first. */
   #pages: ChecksumPage[] = [];
   #remembers = false;
   #loadingWhole: Promise<ChecksumPage> | undefined;
@@ -49,7 +48,7 @@ export class LargeFile {
     this.#closeFile = closeFile;
   }
 
-  /** Allows it to keep `keptChecksumBytes` of memory; before that it keeps one page. */
+  /** Lets the file cache up to `cachedChecksumBytes` of checksums, instead of one page. */
   remember(): void {
     this.#remembers = true;
   }
@@ -72,7 +71,7 @@ export class LargeFile {
     let page = known;
     let got = known?.isFamiliar(range) ? this.#file.readNow?.(bytes, extent.start) : undefined;
     if (page === undefined) {
-      // Waits for both even if one fails, since the caller may then use `scratch` again at once.
+      // Wait for both even if one fails, since the caller may reuse `scratch` immediately.
       [got, page] = await allDone<[number, ChecksumPage]>([
         this.#file.read(bytes, extent.start),
         this.#load(firstBlock, blockEnd),
@@ -108,7 +107,7 @@ export class LargeFile {
     return page;
   }
 
-  /** May be called again. */
+  /** Idempotent. */
   close(): Promise<void> {
     this.#closing ??= Promise.all([this.#record.close(), this.#closeFile()]).then(() => {});
     return this.#closing;

@@ -1,7 +1,7 @@
-// Blobs in files of their own. A file is written under `temp/`, made durable, and renamed to
-// `large/<2 hex>/<64 hex>-<8 hex>`. The last part of the name tells copies of one hash apart: a deleted blob can be
-// stored again while somebody still reads the old file. The file holds the blob's bytes and nothing else. It counts
-// only if a record in the log refers to it. Files without a record are left over from a crash, and are swept.
+// Large blobs, one per file. A file is written under `temp/`, synced, and renamed to `large/<2 hex>/<64 hex>-<8 hex>`.
+// The suffix distinguishes copies of one hash, since a deleted blob can be stored again while a reader still has the
+// old file. A file holds only the blob's bytes, and is live only if a log record refers to it. Recovery removes the
+// orphans that a crash leaves.
 
 import { dirname, join } from 'node:path';
 import { type BlobHash, type Digest, hashHex, parseHash } from '../../../base/digest.js';
@@ -15,7 +15,7 @@ const fileName = /^([0-9a-f]{64})-([0-9a-f]{8})$/;
 
 export interface LargeFileName {
   readonly hash: BlobHash;
-  /** Tells this copy from others of the same hash. */
+  /** Distinguishes this copy from others of the same hash. */
   readonly file: number;
 }
 
@@ -41,7 +41,7 @@ async function openForReading(fs: FileSystem, path: string, digest: Digest): Pro
   }
 }
 
-/** Opens a file in a thread that does not own the store. The file may be unlinked while it is open. */
+/** Opens a file outside the main thread. The file may be unlinked while it is open. */
 export function openSharedLargeFile(
   fs: FileSystem,
   storeDirectory: string,
@@ -72,7 +72,7 @@ export class LargeFiles {
     this.temporary = new TemporaryFiles(fs, random, directory, refuseWhenFull);
   }
 
-  /** Removes what unfinished writes of an earlier run left under `temp/`. `refuseWhenFull` throws while the disk is full. */
+  /** Empties `temp/`. `refuseWhenFull` must throw while the disk is full. */
   static async open(
     fs: FileSystem,
     random: Random,
@@ -92,7 +92,7 @@ export class LargeFiles {
     return directoryOf(this.#root, hex);
   }
 
-  /** Closes a temporary file and moves it to its place. The caller must sync it before, if the blob is to be durable. */
+  /** Closes a temporary file and renames it into `large/`. For a durable blob, the caller must sync it first. */
   async adopt(temporary: OpenFile, hash: BlobHash): Promise<LargeFileName> {
     const name = { hash, file: new DataView(this.#random.bytes(4).buffer).getUint32(0, true) };
     const directory = this.#directoryOf(hashHex(hash));
@@ -148,7 +148,7 @@ export class LargeFiles {
       return;
     }
     this.#readers.delete(path);
-    // If this fails, a later opening sweeps the file. It is no failure of the reader that closes it.
+    // A failure is not the reader's concern: the next recovery removes the file.
     if (this.#condemned.delete(path)) await this.#remove(path).catch(() => {});
   }
 
@@ -162,12 +162,15 @@ export class LargeFiles {
     }
   }
 
-  /** Notes that there may be a file without a record, which the next opening must sweep. */
+  /** Records that there may be a file without a record, which the next recovery must remove. */
   leaveBehind(): void {
     this.#hasLeftovers = true;
   }
 
-  /** Whether the next opening must sweep. Files that wait for their last reader count, too, since the process may end before that. */
+  /**
+   * Whether the next recovery must look for orphans. Includes files that await their last reader, which a crash would
+   * leave.
+   */
   get hasLeftovers(): boolean {
     return this.#hasLeftovers || this.#condemned.size > 0;
   }
@@ -188,9 +191,8 @@ export class LargeFiles {
   }
 
   /**
-   * Removes files that no record refers to, after an unclean stop and before anything is written.
-   * `survivor` gets all files of one hash, and returns the number of the one that a record refers
-   * to, if any, or `all` if that cannot be told. Returns how many files were removed.
+   * Removes orphaned files after an unclean shutdown, before any write. `survivor` gets all files of one hash and
+   * returns the number of the live one, if any, or `all` if that is unknown. Returns the number of files removed.
    */
   async sweep(survivor: (copies: readonly LargeFileName[]) => Promise<number | 'all' | undefined>): Promise<number> {
     let removed = 0;

@@ -1,4 +1,4 @@
-// What becomes of the file of a large blob that is deleted, or gets a new copy: no new reader opens it, and it is removed.
+// Retires the file of a large blob that was deleted or replaced: hides it from new readers, and removes it.
 
 import type { Listeners } from '../../../base/async/listeners.js';
 import type { Durability } from '../../../base/blob-store.js';
@@ -18,11 +18,14 @@ export interface OldFilesDeps {
   readonly openFiles: OpenLargeFiles;
   readonly durability: Durability;
   readonly lagging: LaggingFiles;
-  /** Called with each change that other threads must know of to read this store. */
+  /** Notified of each change that worker threads must know of to read this store. */
   readonly watchers: Listeners<[SharedChange]>;
 }
 
-/** The file that a large blob's record refers to; undefined if the record is damaged. A later opening sweeps the file then. */
+/**
+ * The file that a large blob's record refers to. Undefined if the record is damaged; a later recovery then removes the
+ * file.
+ */
 export async function fileOf(
   { log }: Pick<OldFilesDeps, 'log'>,
   hash: BlobHash,
@@ -38,8 +41,8 @@ export async function fileOf(
 }
 
 /**
- * Makes all threads forget the open file of a blob, so that new readers do not get it.
- * Resolves when this thread has closed it, or leaves that to its last reader. Never rejects.
+ * Evicts the blob's file from the open-file cache of every thread. Resolves when this thread has closed it or left that
+ * to its last reader. Never rejects.
  */
 export function closeForAll(
   { watchers, openFiles }: Pick<OldFilesDeps, 'watchers' | 'openFiles'>,
@@ -49,7 +52,7 @@ export function closeForAll(
   return openFiles.forget(hash);
 }
 
-/** Removes the file. If its name is unknown, a later opening sweeps it. */
+/** Removes the file. If its name is unknown, the next recovery does. */
 export async function dropFile(
   { files, durability, lagging }: Pick<OldFilesDeps, 'files' | 'durability' | 'lagging'>,
   name: LargeFileName | undefined,

@@ -1,6 +1,6 @@
-// Opens a blob at the place that its row names, for the store itself and for other threads that read its files. Meanwhile
-// the blob may be deleted, moved by compaction, or stored again. So after a failure its row is looked up once more. If it
-// has changed, the opening is tried again. If not, the failure counts, but damage only when it is found twice.
+// Opens a blob at the location in its row, in any thread. The blob may concurrently be deleted, moved by compaction or
+// stored again. So after a failure the row is looked up again, and the open is retried if it has changed. Otherwise the
+// error stands, except that damage must be seen twice.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual } from '../../../base/digest.js';
@@ -20,14 +20,14 @@ import type { OpenLargeFiles } from './open-large-files.js';
 export interface BlobPlaces {
   /** `unavailable` when the store is closed. */
   find(hash: BlobHash): BlobRow | undefined | Promise<BlobRow | undefined>;
-  /** A small record that can be had without waiting; undefined where `openRecord` has to be asked. */
+  /** Opens a small record synchronously. Undefined if the caller must use `openRecord`. */
   openRecordNow(at: LogPosition, lengthHint: number): RecordReader | undefined;
   openRecord(at: LogPosition, lengthHint: number): Promise<RecordReader>;
   /** Throws `corrupt` if the file is gone or has another size. */
   openLarge(name: LargeFileName, digest: Digest): Promise<OpenFile>;
   closeLarge(file: OpenFile): Promise<void>;
   readonly openFiles: Pick<OpenLargeFiles, 'find' | 'add'>;
-  /** Reports that the copy of this row is damaged, as `error` shows. Resolves when it no longer counts, or the report has failed. */
+  /** Reports this row's copy as damaged. Resolves when it is quarantined, or the report has failed. */
   damaged(hash: BlobHash, row: BlobRow, error: unknown): Promise<void>;
 }
 
@@ -48,7 +48,7 @@ export async function openBlob(places: BlobPlaces, hash: BlobHash): Promise<Blob
     if (row === undefined) return isEmptyBlob(hash) ? emptyHandle(emptyDigest) : undefined;
     const damaged = async (error: unknown) => {
       await places.damaged(hash, row, error);
-      // The message must not tell clients where the blob lies on the disk; the cause tells the operator.
+      // The message must not reveal file paths to clients; the cause has them for the operator.
       return new CairnError('corrupt', `${formatHash(hash)} is damaged`, { cause: error });
     };
     const open = row.large ? places.openFiles.find(hash, row, damaged) : undefined;
@@ -64,7 +64,7 @@ export async function openBlob(places: BlobPlaces, hash: BlobHash): Promise<Blob
   }
 }
 
-/** `BlobStore.readNow`. `find` returns the blob's row if that is at hand. */
+/** Implements `BlobStore.readNow`. `find` returns the blob's row if it is available synchronously. */
 export function readBlobNow(
   { openRecordNow }: Pick<BlobPlaces, 'openRecordNow'>,
   hash: BlobHash,
@@ -79,7 +79,7 @@ export function readBlobNow(
     const blob = record && decodeBlobRecord(record);
     return blob?.kind === 'packed' && hashesEqual(blob.digest.hash, hash) ? record?.copyNow(target) : undefined;
   } catch {
-    // Whoever opens the blob learns what is wrong.
+    // The caller falls back to `open`, which reports the error.
     return undefined;
   } finally {
     void record?.close();
@@ -101,9 +101,9 @@ async function openAt(places: BlobPlaces, hash: BlobHash, row: BlobRow, damaged:
     const file = await places.openLarge({ hash, file: blob.file }, digest);
     const large = new LargeFile({ digest, file, record, closeFile: () => places.closeLarge(file) });
     opened = large;
-    // `openFiles` may offer the file to other readers only if the row still is the blob's. If the blob is deleted later,
-    // `openFiles` is told to forget the file. If it was deleted before, nobody would do that. So the row must be looked up
-    // in the same step. An answer from another thread would come too late for that; then the file is not offered to others.
+    // Share the file with other readers only if the row is still current. A later delete evicts it from `openFiles`,
+    // but an earlier one would not. So the lookup must be synchronous; if it needs another thread, the file is not
+    // shared.
     const current = places.find(hash);
     if (!(current instanceof Promise)) return places.openFiles.add(large, row, isSameRow(current, row), damaged);
     current.catch(() => {});
@@ -121,7 +121,9 @@ export async function recordAt(log: Pick<Log, 'openRecord'>, row: BlobRow): Prom
   return decodeBlobRecord(record);
 }
 
-/** How much to read at first: a short record as a whole, and of a longer one the head, since its payload is read in parts. */
+/**
+ * The size of the first read: all of a short record, or only the head of a long one, whose payload is read by range.
+ */
 function firstReadBytes(row: BlobRow): number {
   const bytes = blobRecordBytes(row);
   return bytes <= limits.recordFirstReadBytesMax ? bytes : limits.recordHeadReadBytes;

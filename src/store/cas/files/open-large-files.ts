@@ -1,8 +1,7 @@
-// The open files of large blobs. The readers of a blob share its file, which stays open for a while after the last
-// of them, so that a range costs one read of the disk. The number of files and their memory are limited. Files
-// that nobody has read for long are closed, and earlier if there is no room, the longest unused first. A file is
-// found only by the blob's current row, so the file of a deleted or replaced blob is never found. `forget` and
-// `forgetSegment` free what such a file holds. A file in use is closed when its last reader closes it.
+// An LRU cache of the open files of large blobs, so that a range read costs one disk read. It limits the number of
+// files and their checksum memory, and closes files that stay idle. Lookups go by the blob's current row, so they never
+// find the file of a deleted or replaced blob; `forget` and `forgetSegment` release such files. An evicted file stays
+// open until its last reader is done.
 
 import { ByteBudget } from '../../../base/async/byte-budget.js';
 import type { BlobHandle } from '../../../base/blob-store.js';
@@ -27,7 +26,7 @@ interface Entry {
 export class OpenLargeFiles {
   readonly #clock: Clock;
   readonly #budget = new ByteBudget(limits.openLargeFilesBytesMax);
-  /** The files that new readers can find, the longest unused first. */
+  /** The cached files, least recently used first. */
   readonly #kept = new Map<string, Entry>();
   readonly #closing = new Set<Promise<unknown>>();
   #cancelSweep: (() => void) | undefined;
@@ -51,7 +50,9 @@ export class OpenLargeFiles {
     return this.#handle(entry, damaged);
   }
 
-  /** A handle of a file that was just opened. New readers can find the file if `isCurrent` says that the row still is the blob's. */
+  /**
+   * A handle for a newly opened file. The file is cached only if `isCurrent`, meaning that the row is still the blob's.
+   */
   add(file: LargeFile, row: BlobRow, isCurrent: boolean, damaged: DamageWitness): BlobHandle {
     const key = hashKey(file.digest.hash);
     const bytes = isCurrent && !this.#closed && !this.#isKept(key, row) ? this.#takeRoom(file.digest.size) : 0;
@@ -66,8 +67,8 @@ export class OpenLargeFiles {
   }
 
   /**
-   * For a blob that was deleted, or has another file now: new readers cannot find its file
-   * any more. Resolves when the file is closed, but does not wait for readers. Never rejects.
+   * Evicts the file of a deleted or replaced blob. Resolves when it is closed, but does not wait for readers. Never
+   * rejects.
    */
   async forget(hash: BlobHash): Promise<void> {
     const entry = this.#kept.get(hashKey(hash));
@@ -81,7 +82,7 @@ export class OpenLargeFiles {
     for (const entry of [...this.#kept.values()]) if (entry.row.segment === segment) this.#evict(entry);
   }
 
-  /** Keeps no files open for new readers from now on. Resolves when all files without a reader are closed. */
+  /** Stops caching. Resolves when all idle files are closed. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#cancelSweep?.();
@@ -117,8 +118,8 @@ export class OpenLargeFiles {
   }
 
   /**
-   * Makes room for the file of a blob of this size, by closing idle ones.
-   * Returns the bytes taken from the budget, 0 if there is no room.
+   * Evicts idle files until one for a blob of this size fits. Returns the bytes taken from the budget, or 0 if it does
+   * not fit.
    */
   #takeRoom(size: number): number {
     const bytes = keptChecksumBytes(size);
@@ -130,7 +131,7 @@ export class OpenLargeFiles {
     return bytes;
   }
 
-  /** New readers cannot find the file any more. It is closed now, or by its last reader. */
+  /** The file is closed now, or by its last reader. */
   #evict(entry: Entry): void {
     this.#kept.delete(entry.key);
     this.#budget.give(entry.bytes);

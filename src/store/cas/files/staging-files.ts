@@ -1,4 +1,4 @@
-// Staged bytes as files of one directory.
+// A `StagingArea` that keeps each entry as a file in one directory.
 
 import { join } from 'node:path';
 import { assert, CairnError } from '../../../base/errors.js';
@@ -15,7 +15,7 @@ export class StagingFiles implements StagingArea {
     this.#directory = directory;
   }
 
-  /** The directory is made when it is missing, and must belong to this process. */
+  /** Creates the directory if it is missing. No other process may use it. */
   static async open(fs: FileSystem, directory: string): Promise<StagingFiles> {
     await fs.makeDirectory(directory);
     return new StagingFiles(fs, directory);
@@ -50,7 +50,7 @@ export class StagingFiles implements StagingArea {
   }
 
   #path(name: string): string {
-    assert(/^[\w-]+(\.[\w-]+)*$/.test(name), 'a name is a plain one');
+    assert(/^[\w-]+(\.[\w-]+)*$/.test(name), 'the name is a plain file name');
     return join(this.#directory, name);
   }
 }
@@ -82,7 +82,7 @@ class StagedFile implements Staging {
   }
 
   async read({ start, end }: ByteRange): Promise<Uint8Array> {
-    assert(start >= 0 && start <= end && end <= this.#size, 'the range lies inside');
+    assert(start >= 0 && start <= end && end <= this.#size, 'the range is inside the staged bytes');
     const bytes = new Uint8Array(end - start);
     const count = await this.#file.read(bytes, start);
     if (count < bytes.length) throw new CairnError('corrupt', `${this.#file.path} ends before byte ${end}`);

@@ -1,6 +1,6 @@
-// Syncs a file while more of it is written, so that the sync at its end has little left to do. Only one sync runs at a
-// time, and none for less than `syncAheadBytes`, so small files are synced only at their end. After a failed sync the
-// file must be given up: the system may have forgotten what it could not write, and the next sync would not say so.
+// Syncs a file in the background while it is written, so that the final sync is short. One sync runs at a time, and
+// only after `syncAheadBytes` of new data. After a failed sync the file must be discarded: the kernel may have dropped
+// the dirty pages, and the next sync would not report that.
 
 import { limits } from '../../../base/limits.js';
 import type { OpenFile } from '../../../lib/log/file-system.js';
@@ -15,7 +15,7 @@ export class SyncAhead {
     this.#file = file;
   }
 
-  /** Must be called after each write of so many `bytes`. Throws if an earlier sync has failed. */
+  /** Must be called after each write. Throws if an earlier sync has failed. */
   wrote(bytes: number): void {
     if (this.#failure !== undefined) throw this.#failure.reason;
     this.#unsyncedBytes += bytes;
@@ -32,7 +32,7 @@ export class SyncAhead {
     this.#failure = failure;
   }
 
-  /** Resolves when no sync is under way, so that the file may be closed. Rejects if a sync has failed. */
+  /** Resolves when no sync is in flight, so that the file may be closed. Rejects if a sync has failed. */
   async finish(): Promise<void> {
     await this.#running;
     if (this.#failure !== undefined) throw this.#failure.reason;

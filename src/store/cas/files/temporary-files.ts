@@ -27,7 +27,7 @@ export class TemporaryFiles {
     this.#prefix = prefix;
   }
 
-  /** Removes what unfinished writes of an earlier run left. */
+  /** Removes the files of an earlier run's unfinished writes. */
   async empty(): Promise<void> {
     await this.#fs.removeDirectory(this.#directory);
     await this.#fs.makeDirectory(this.#directory);

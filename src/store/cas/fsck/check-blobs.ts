@@ -1,5 +1,5 @@
-// Checks all blobs of a store that nobody has open, and changes nothing. The log is read from its first byte to its last, which
-// yields the rows that the store should have, and checks the small blobs on the way. Then each large blob's file is read.
+// Verifies all blobs of a closed store without changing it. A full scan of the log yields the rows that the store
+// should have and verifies the small blobs. Then each large blob's file is read.
 
 import type { BlobHandle, BlobStore, StoreUsage } from '../../../base/blob-store.js';
 import { type BlobHash, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
@@ -24,24 +24,24 @@ export interface BlobCheck {
   readonly directory: string;
   readonly random: Random;
   readonly wasClosed: boolean;
-  /** Up to where the index has followed the log, if there is one. */
+  /** The log position that the index has reached, if there is an index. */
   readonly indexedTo: LogPosition | undefined;
   readonly onFlaw: (flaw: LogFlaw) => void;
-  /** Called with the bytes of each blob that was read. */
+  /** Called with the number of bytes of each read. */
   readonly onRead: OnRead;
 }
 
-/** What the log says, after a look at all of it. */
+/** The result of the full scan. */
 export interface CheckedBlobs {
   readonly table: BlobTable;
   readonly usage: StoreUsage;
-  /** Why each of these is damaged, by `hashKey`. */
+  /** The damaged blobs with their reasons, by `hashKey`. */
   readonly damaged: Map<string, DamagedBlob>;
-  /** Those that changed after the index was last written, by `hashKey`. */
+  /** The `hashKey`s of blobs that changed after the index was last written. */
   readonly late: ReadonlySet<string>;
-  /** Opens blobs where the log says that they are. */
+  /** Opens blobs at the locations found in the log. */
   readonly store: Pick<BlobStore, 'open'>;
-  /** Those that are whole, in no order. */
+  /** The intact key records, in no particular order. */
   keyRecords(): AsyncIterable<Uint8Array>;
   close(): void;
 }
@@ -72,7 +72,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
   await checkLog({ ...check, directory: logDirectory, durableTo: indexedTo, onRecord: take });
 
   const damaged = new Map<string, DamagedBlob>();
-  // What is damaged of a blob that is gone, or has another copy, is no loss.
+  // Damage to a deleted or replaced copy is no loss.
   for (const { hash, what, place, note } of suspects) {
     if (!isSameRow(table.get(hash), place)) continue;
     if (note) check.onFlaw({ path: logDirectory, ...place, isLoss: true });
@@ -88,7 +88,7 @@ export async function checkBlobs(check: BlobCheck): Promise<CheckedBlobs> {
     if (row.note) return;
     usage.blobs += 1;
     usage.bytes += row.size;
-    if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was found damaged before' });
+    if (row.damaged) damaged.set(hashKey(hash), { hash, what: 'it was already marked as damaged' });
     else if (row.large) large.push(hash);
   });
   for (const hash of large) await verifyBlob(places, hash, onRead);
@@ -134,12 +134,12 @@ export function applyRecord(table: BlobTable, place: LogPosition, blob: BlobReco
   }
 }
 
-/** What is wrong with a record's payload, if it matters. */
+/** Describes what is wrong with a record's payload, if anything. */
 function flawOf(blob: BlobRecord, payload: Uint8Array | undefined): string | undefined {
   if (payload === undefined) return blob.kind === 'large' ? 'its checksums are damaged' : 'its bytes are damaged';
   if (blob.kind !== 'packed' || blob.note) return undefined;
   const actual = hashBytes(payload);
-  return hashesEqual(actual, blob.digest.hash) ? undefined : `it has the bytes of ${formatHash(actual)}`;
+  return hashesEqual(actual, blob.digest.hash) ? undefined : `its bytes hash to ${formatHash(actual)}`;
 }
 
 export function placesOf(
@@ -163,7 +163,7 @@ export function placesOf(
   };
 }
 
-/** Compares a row of the index with what the log says. `late`: the index is not expected to know it. */
+/** Compares an index row with the log. `late`: the blob changed after the index was last written. */
 export function compareRow(
   { table, late }: Pick<CheckedBlobs, 'table' | 'late'>,
   hash: BlobHash,

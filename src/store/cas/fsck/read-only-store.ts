@@ -1,4 +1,5 @@
-// The blobs of a data directory that cannot be written to, such as a backup on read-only media. It takes no lock and changes nothing.
+// A `BlobStore` over a read-only data directory, such as a backup on read-only media. It takes no lock and changes
+// nothing.
 
 import { join } from 'node:path';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -57,7 +58,7 @@ export async function openReadOnlyStore(deps: Directory): Promise<BlobStore> {
   };
 }
 
-/** From the table that a clean stop has saved, or else from the whole log. */
+/** Loads the checkpoint of a clean shutdown, or else replays the whole log. */
 async function readTable({ fs, directory, random }: Directory): Promise<BlobTable> {
   const saved = await loadTable(fs, tablePath(directory, 'clean'));
   if (saved?.isComplete) return saved.table;

@@ -1,4 +1,4 @@
-// Reads notes, in any thread. A note lies in the log as a small blob does, so it is opened like one.
+// Reads key records, in any thread. They are stored in the log like small blobs, and opened the same way.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
@@ -9,7 +9,7 @@ import type { BlobRow } from '../rows/blob-table.js';
 import type { RecentNotes } from './recent-key-records.js';
 
 export class NoteReader {
-  /** `places` finds the rows of notes. Where `recent` is given, notes in it are not read again. */
+  /** `source` must find the rows of key records. `recent` is an optional cache. */
   constructor(
     private readonly places: BlobPlaces,
     private readonly recent?: RecentNotes,
@@ -19,9 +19,9 @@ export class NoteReader {
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const keyRecords: (Uint8Array | undefined)[] = [];
     for (const [index, key] of keys.entries()) {
-      // What the system has in its memory is read without a turn of the event loop.
+      // Reads from the page cache are synchronous, so yield now and then.
       if (index > 0 && index % limits.keyRecordsPerTurnCountMax === 0) await nextTurn();
-      // Most need no promise, which would cost more than they do.
+      // Most reads are synchronous, and an `await` would cost more than the read.
       const note = this.#readOne(key);
       keyRecords.push(note instanceof Promise ? await note : note);
     }
@@ -38,7 +38,7 @@ export class NoteReader {
     return this.recent?.get(key, row) ?? this.#readNow(key, row) ?? this.#readRecord(key, row);
   }
 
-  /** Undefined where that would take more than a moment. */
+  /** Undefined if the record cannot be read synchronously. */
   #readNow(key: BlobHash, row: BlobRow): Uint8Array | undefined {
     const bytes = new Uint8Array(row.size);
     if (readBlobNow(this.places, key, () => row, bytes) !== row.size) return undefined;
@@ -53,14 +53,14 @@ export class NoteReader {
       try {
         const bytes = await handle.read({ start: 0, end: handle.digest.size });
         const current = this.places.find(key);
-        // Meanwhile the note may have been replaced.
+        // The record may have been overwritten meanwhile.
         if (!(current instanceof Promise) && isSameRow(current, row)) this.recent?.set(key, row, bytes);
         return bytes;
       } finally {
         await handle.close();
       }
     } catch (error) {
-      // Whoever has opened the record has set it aside.
+      // The failed read has already quarantined the record.
       if (errorCode(error) !== 'corrupt') throw error;
       return undefined;
     }

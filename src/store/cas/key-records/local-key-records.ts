@@ -1,5 +1,5 @@
-// The notes of the local store. A note is a record of the log, with a row like a blob's: so it is replayed, indexed, moved by
-// compaction and set aside when it is damaged, as blobs are. Its bytes can change, so writes of one key wait for each other, and
+// The key records of the local store. Each is a log record with a row like a blob's, so it is replayed, indexed,
+// compacted and quarantined in the same way. Unlike a blob it is mutable, so writes of one key are serialized, and
 // compaction waits for them.
 
 import { allDone } from '../../../base/async/all-done.js';
@@ -31,13 +31,13 @@ export interface LocalKeyRecordsDeps {
   readonly commits: CommitQueue;
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
-  /** Resolves when older versions refuse to open the directory, since they would lose notes. */
+  /** Sets the feature bit that makes older versions, which would lose key records, refuse the directory. */
   readonly allow: (records: 'keyRecords') => Promise<void>;
-  /** Finds the rows of notes, too. */
+  /** Must also find the rows of key records. */
   readonly places: BlobPlaces;
-  /** Refuses when the store is closed; otherwise closing waits for the end of what it runs. */
+  /** Runs a write that `close` waits for. Fails if the store is closed. */
   run<T>(write: () => Promise<T>): Promise<T>;
-  /** Deletes rows as those of blobs are deleted. */
+  /** Deletes rows by the same path as blobs. */
   deleteRows(keys: readonly BlobHash[], spared: Spared): Promise<boolean[]>;
 }
 
@@ -46,10 +46,10 @@ type Replaces = Parameters<LocalKeyRecordStore['write']>[1];
 export class LocalKeyRecords implements LocalKeyRecordStore {
   onWritten: (note: Digest) => void = () => {};
   readonly #deps: LocalKeyRecordsDeps;
-  /** Who waits for a note. They are kept apart from those who wait for a blob of the same name, which there never is. */
+  /** Callers waiting for a key record; separate from those waiting for blobs. */
   readonly #waiting = new CommitQueue();
   readonly #reader: NoteReader;
-  /** For looks at all notes, which are to see the disk. */
+  /** Bypasses the cache, so that listing and scrubbing read the disk. */
   readonly #forgetful: NoteReader;
 
   constructor(deps: LocalKeyRecordsDeps) {
@@ -78,7 +78,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
 
   #write(note: KeyRecord, replaces: Replaces): Promise<boolean> {
     const { key, bytes } = note;
-    assert(bytes.length <= limits.keyRecordBytesMax, 'a note is short');
+    assert(bytes.length <= limits.keyRecordBytesMax, 'the key record is within keyRecordBytesMax');
     const { log, catalog, commits, syncFailure, reserve } = this.#deps;
     const append = async () => {
       syncFailure.refuseWrites();
@@ -108,7 +108,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   async list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]> {
     const { catalog } = this.#deps;
     const keys = (await catalog.list({ after, limit, end, notesOnly: true })).map(({ hash }) => hash);
-    // Looked up first: what is written while the notes are read must not pass for the version that was read.
+    // Take the versions first, so that a concurrent write cannot pass for the version that was read.
     const versions = keys.map((key) => versionOf(catalog.find(key)));
     const bytes = await this.#forgetful.read(keys);
     return keys.map((key, index) => ({ key, bytes: bytes[index], version: versions[index]! }));
@@ -125,7 +125,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
     return (await this.#deps.deleteRows(keys, { spares, isHeld })).filter((existed) => existed).length;
   }
 
-  /** Reads the notes whose keys begin with this byte, so that those are set aside that are damaged. */
+  /** Reads the key records whose keys start with this byte, which quarantines the damaged ones. */
   async check(firstByte: number): Promise<void> {
     const end = beforePart(firstByte + 1);
     for (let after = beforePart(firstByte); ; ) {
@@ -138,7 +138,7 @@ export class LocalKeyRecords implements LocalKeyRecordStore {
   }
 }
 
-/** Records never change, so where a note lies tells which one it is. */
+/** Log records are immutable, so a location identifies a version. */
 function versionOf(row: BlobRow | undefined): string {
   return row === undefined ? '' : `${row.segment}/${row.offset}`;
 }

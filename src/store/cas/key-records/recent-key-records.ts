@@ -1,20 +1,20 @@
-// Short notes that were read lately, in a table of fixed size. A record never changes, so what was read of it is right for as
-// long as the note's row points to it. A note takes the place of whichever other had its cell.
+// A direct-mapped cache of recently read key records, of one fixed size. Log records are immutable, so an entry is
+// valid as long as the key's row points to the same location.
 
 import { type BlobHash, hashLength } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { LogPosition } from '../../../lib/log/record.js';
 
-/** Of a second name: the hash and the size of a blob. */
+/** The size of an alias: a blob's hash and size. */
 const keyRecordBytes = hashLength + 8;
 const cellBytes = hashLength + keyRecordBytes;
 
 export class RecentNotes {
-  /** Keys and notes, and the segment and the offset of each. Pages that nothing was written to take no memory. */
+  /** Keys with their values, and the location of each. Untouched pages take no memory. */
   #cells: Uint8Array | undefined;
   #places = new Uint32Array(0);
 
-  /** Undefined unless the record at this place was remembered. */
+  /** Undefined unless the record at this location is cached. */
   get(key: BlobHash, { segment, offset }: LogPosition): Uint8Array | undefined {
     const cells = this.#cells;
     const cell = cellOf(key);

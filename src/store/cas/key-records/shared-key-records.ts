@@ -1,4 +1,4 @@
-// The notes of a store that another thread owns: read here, written there.
+// Key records in a worker thread: reads are local, and writes go to the main thread.
 
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -10,7 +10,7 @@ import { NoteReader } from './key-record-reader.js';
 import { RecentNotes } from './recent-key-records.js';
 
 export interface SharedKeyRecordsDeps {
-  /** Finds the rows of notes, too. */
+  /** Must also find the rows of key records. */
   readonly places: BlobPlaces;
   readonly owner: Pick<MainThreadStore, 'writeNotes' | 'keyRecordWritten'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -37,7 +37,7 @@ export class SharedKeyRecords implements KeyRecordStore {
     return writeMissing(this, keyRecords);
   }
 
-  /** Most who wait have their answer before it is worth asking. */
+  /** Delays the call to the main thread, since most waiters cancel before then. */
   written(key: BlobHash, signal: AbortSignal): Promise<void> {
     const { owner, clock } = this.#deps;
     return new Promise((resolve, reject) => {

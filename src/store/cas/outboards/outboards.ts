@@ -1,6 +1,7 @@
-// The parents of blobs' trees, which slices are made from. Those of a large blob are computed when they are first needed and kept
-// in `outboards/<64 hex>`. The files are derived data: they are not synced, may be deleted at any time, and are trusted by nobody,
-// since `SliceEncoder` checks every parent and has wrong ones computed again. Several threads may use one directory.
+// Outboards: the parent nodes of a blob's BLAKE3 tree, from which slices are built. For a large blob they are computed
+// on first use and cached in `outboards/<64 hex>`. The files are derived data: they are not synced, may be deleted at
+// any time, and are untrusted, since `SliceEncoder` verifies every parent and has wrong ones recomputed. Several
+// threads may use one directory.
 
 import { join } from 'node:path';
 import { unlessCanceled } from '../../../base/async/interruptible.js';
@@ -35,18 +36,18 @@ export interface OutboardsHome {
   /** The store's data directory. */
   readonly directory: string;
   readonly random: Random;
-  /** As in `SharedParts`; absent in the main thread. */
+  /** See `SharedDeps`. Absent in the main thread. */
   readonly temporaryPrefix?: string;
 }
 
 export class Outboards {
   readonly #store: BlobStore;
   readonly #home: OutboardsHome | undefined;
-  /** Files being made, by blob, and those that wait for their turn. */
+  /** Files that are being built or are queued, by blob. */
   readonly #making = new Map<string, Promise<void>>();
   readonly #files = new Semaphore(limits.outboardFilesInFlightCountMax);
   readonly #inMemory = new Semaphore(limits.outboardsInMemoryInFlightCountMax);
-  /** Files that stay open for later slices, each used by nobody, the longest unused first. */
+  /** Idle files kept open for later slices, least recently used first. */
   readonly #idle: { readonly key: string; readonly parents: StoredParents }[] = [];
   #sweeping: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -58,8 +59,8 @@ export class Outboards {
   }
 
   /**
-   * The parents of a stored blob. The first call for a large one reads all of it; where others wait for the same, the signal ends
-   * this call alone. `corrupt` when the blob's bytes do not match its digest.
+   * Opens the parents of a stored blob. The first call for a large blob reads all of it; the signal cancels only this
+   * caller's wait. Fails with `corrupt` if the blob's bytes do not match its digest.
    */
   async open(digest: Digest, signal?: AbortSignal): Promise<OpenParents> {
     const home = this.#home;
@@ -102,7 +103,7 @@ export class Outboards {
     if (this.#isClosed || this.#idle.length > limits.idleOutboardsCountMax) await this.#idle.shift()?.parents.close();
   }
 
-  /** For a blob that was deleted: closes files that would keep their space on the disk. */
+  /** Closes the idle files of a deleted blob, which would otherwise keep their disk space. */
   async forget(hash: BlobHash): Promise<void> {
     const key = hashKey(hash);
     const forgotten = this.#idle.filter((idle) => idle.key === key);
@@ -117,7 +118,7 @@ export class Outboards {
     return { read, renew: async (index) => read(index), close: async () => {} };
   }
 
-  /** Makes the file, or waits until it is made for another call. */
+  /** Builds the file, or joins a build in flight. */
   #make(home: OutboardsHome, digest: Digest): Promise<void> {
     const key = hashKey(digest.hash);
     let making = this.#making.get(key);
@@ -163,16 +164,16 @@ export class Outboards {
     }
   }
 
-  /** For a blob that was deleted: removes its file, for all threads. */
+  /** Removes the file of a deleted blob, for all threads. */
   async remove(hash: BlobHash): Promise<void> {
     await this.forget(hash);
     if (this.#home !== undefined) await this.#home.fs.remove(pathOf(this.#home, hash));
   }
 
-  /** Removes files of blobs that are gone, in the background: a process that was killed may have left some. */
+  /** Starts removing the files of deleted blobs, which a crash may have left. */
   sweep(): void {
     if (this.#home === undefined) return;
-    // What goes wrong here is tried again at the next start.
+    // After a failure, the next start tries again.
     this.#sweeping = this.#sweep(this.#home).catch(() => {});
   }
 
@@ -185,7 +186,7 @@ export class Outboards {
     }
   }
 
-  /** Ends the work under way. To be called before the store is closed. */
+  /** Stops the work in flight. Call before closing the store. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([this.#files.settled(), this.#inMemory.settled(), this.#sweeping]);

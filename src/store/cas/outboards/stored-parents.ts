@@ -1,4 +1,4 @@
-// The parents of one blob, read from their file page by page. A file that is missing is made first.
+// Reads one blob's parent nodes from its outboard file, page by page. Builds the file if it is missing.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,7 +9,7 @@ import type { FileSystem, OpenFile } from '../../../lib/log/file-system.js';
 export interface StoredParentsDeps {
   readonly fs: FileSystem;
   readonly path: string;
-  /** Makes the file anew. The signal ends the wait for it. */
+  /** Rebuilds the file. The signal cancels the wait. */
   readonly make: (signal: AbortSignal | undefined) => Promise<void>;
 }
 
@@ -35,7 +35,7 @@ export class StoredParents implements Parents {
     if (!this.isOpen && !(await this.#openFile())) await this.#openNew();
   }
 
-  /** In memory that the next call may overwrite. Zeros behind the end of the file, which are no parent of anything. */
+  /** The next call may overwrite the result. Past the end of the file it returns zeros, which fail verification. */
   read(index: number): Uint8Array | Promise<Uint8Array> {
     const start = index * parentBytes;
     const at = start - this.#pageStart;

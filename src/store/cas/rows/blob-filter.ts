@@ -1,10 +1,7 @@
-// A Bloom filter of hashes: `mayHold` is true for every hash that was added, and now and then for one
-// that was not. The filter has blocks of one cache line (Putze, Sanders and Singler 2007), and each hash
-// sets eight bits of one block. Its size never changes, so it is wrong more often the more hashes it
-// has. Hashes cannot be removed: to get rid of stale ones, a new filter is filled and takes its place.
+// A blocked Bloom filter of hashes (Putze, Sanders and Singler 2007): each hash sets eight bits in one block of cache
+// line size. The filter never grows and cannot remove hashes; to drop stale ones, build a new filter.
 //
-// With ten bits for each hash, the filter is wrong about one in eighty hashes that were not added, with
-// five bits about one in nine.
+// The false positive rate is about 1 in 80 at ten bits per hash, and 1 in 9 at five.
 
 import type { BlobHash } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
@@ -47,7 +44,7 @@ export class BlobFilter {
     this.addedCount++;
   }
 
-  /** False if the hash was never added. True if it was, and now and then if it was not. */
+  /** False only if the hash was never added. */
   mayHold(hash: BlobHash): boolean {
     const words = this.#words;
     const block = this.#blockOf(hash);
@@ -60,8 +57,8 @@ export class BlobFilter {
   }
 
   /**
-   * The first word of the block that holds a hash's bits. The first bytes
-   * of the hash have no say, since all blobs of a node may share them.
+   * The index of the first word of the hash's block. Ignores the hash's first bytes, which all blobs of a node may
+   * share.
    */
   #blockOf(hash: BlobHash): number {
     return Math.floor((word(hash, 16) >>> 0) * uint32Unit * this.#blockCount) * wordsPerBlock;

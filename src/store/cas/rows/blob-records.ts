@@ -1,7 +1,6 @@
-// Encodes and decodes the records that the store writes into the log. The last blob record or tombstone of a
-// hash counts: a blob record says where the blob's bytes are, a tombstone that the blob is deleted. A quarantine
-// says that one copy of a blob is damaged, and does not concern other copies. A note is a small blob under a key that its
-// writer has chosen; all of this holds for notes, too. `docs/FORMATS.md` has the bytes.
+// Encodes and decodes the store's log records (docs/reference/formats.md). For each hash, the last blob record or
+// tombstone wins. A quarantine record marks one copy of a blob as damaged and does not affect other copies. A key
+// record is a small value under a key that its writer chose, and follows the same rules.
 
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -12,7 +11,7 @@ import type { BlobRow } from './table-slot.js';
 const recordType = { packedBlob: 1, largeBlob: 2, tombstone: 3, quarantine: 4, note: 6 } as const;
 
 const recordVersion = 1;
-/** The version of a blob record whose blob is only a part. Its bytes are otherwise the same. */
+/** The record version that marks a collectable blob. The layout is the same. */
 const partVersion = 2;
 const noBytes = new Uint8Array(0);
 const largeMetaBytes = hashLength + 8 + 8;
@@ -23,7 +22,7 @@ const unsyncedFlag = 1;
 export type BlobRecord =
   | {
       readonly kind: 'packed';
-      /** Of a note: its key, and how long it is. */
+      /** For a key record: its key and length. */
       readonly digest: Digest;
       readonly collectable: true | undefined;
       readonly note: true | undefined;
@@ -52,8 +51,8 @@ export function packedBlobRecord(hash: BlobHash, bytes: Uint8Array, collectable?
 }
 
 /**
- * The reference to a blob in a file of its own. The payload is the file's checksum table: one CRC-32 for each block.
- * `file` tells this copy's file from earlier ones of the same hash (u32).
+ * A record that points to a large blob's file. The payload is the file's checksum table: one CRC-32 per block. `file`
+ * (u32) distinguishes the file from earlier copies of the same hash.
  */
 export function largeBlobRecord(
   digest: Digest,
@@ -81,7 +80,7 @@ export function tombstoneRecord(hash: BlobHash): NewRecord {
   return { type: recordType.tombstone, version: recordVersion, meta: hash, payload: noBytes };
 }
 
-/** `copy` is the place of the damaged copy's record. A copy that is stored later is not affected. */
+/** `copy` is the location of the damaged record. Copies stored later are not affected. */
 export function quarantineRecord(hash: BlobHash, copy: LogPosition): NewRecord {
   const meta = new Uint8Array(quarantineMetaBytes);
   const view = new DataView(meta.buffer);
@@ -124,7 +123,7 @@ function decodeLarge(meta: Uint8Array, collectable: true | undefined): BlobRecor
   expectMeta(meta, largeMetaBytes);
   const view = new DataView(meta.buffer, meta.byteOffset, meta.byteLength);
   const size = Number(view.getBigUint64(hashLength, true));
-  if (size > limits.blobBytesMax) throw new CairnError('corrupt', `a record names a blob of ${size} bytes`);
+  if (size > limits.blobBytesMax) throw new CairnError('corrupt', `a record has an invalid blob size of ${size} bytes`);
   return {
     kind: 'large',
     digest: toDigest(hashOf(meta), size),
@@ -147,13 +146,13 @@ function expectMeta(meta: Uint8Array, length: number): void {
   }
 }
 
-/** The row of a blob, or a note, whose record lies there. */
+/** The row for a blob or key record at this location. */
 export function rowOf(blob: PlacedBlob, { segment, offset }: LogPosition): BlobRow {
   const { digest, kind, collectable, note } = blob;
   return { size: digest.size, segment, offset, large: kind === 'large', collectable, note };
 }
 
-/** Copied, so that a row kept for long does not hold a read buffer. */
+/** Copied, so that a retained hash does not pin a read buffer. */
 function hashOf(meta: Uint8Array): BlobHash {
   return toHash(meta.slice(0, hashLength));
 }

@@ -1,21 +1,22 @@
-// The exact in-memory table hash → row, about 60 bytes a blob. One thread writes it. Its memory is shared, so that
-// other threads can read it: `table-view.ts` says how.
+// The in-memory hash table from blob hash to row, at about 60 bytes per blob. One thread writes it. Other threads read
+// it through shared memory; see `table-view.ts`.
 //
-// It has 1024 shards, each an open-addressed array of 48-byte slots with linear probing and no tombstones: a
-// deletion shifts the rest of its run back, so an empty slot always ends a search. Shards grow one by one, by an
-// eighth, which keeps their load between 0.75 and 0.85 and every growth step short. A shard grows inside a reserved
-// stretch of addresses, since the garbage collector is very slow to free outgrown shared buffers.
+// It has 1024 shards, each an open-addressed array of 48-byte slots with linear probing and backward-shift deletion, so
+// an empty slot always ends a search. Shards grow one at a time, by an eighth, which keeps the load factor between 0.75
+// and 0.85 and each resize short. A shard grows within reserved address space, since V8 is very slow to free outgrown
+// shared buffers.
 //
-// The slot of a hash comes from its LAST eight bytes, since all blobs of a node that owns few placement groups share
-// their first bits. The bytes are mixed with two secret odd multipliers, different in every store (vector
-// multiply-shift, Dietzfelbinger 1996). Without the secret, an attacker could fill one shard or one run, since blobs
-// of which 30 or 40 of those bits agree are cheap to find. To collide under every secret, all 64 bits must agree.
+// The slot comes from the LAST eight bytes of the hash, since all blobs of a node with few partitions share their first
+// bits. These bytes are mixed with two secret odd multipliers, different in every store (vector multiply-shift,
+// Dietzfelbinger 1996). Without the secret, an attacker could flood one shard or one run, since blobs that agree in 30
+// or 40 of those bits are cheap to find. To collide under every secret, all 64 bits must agree.
 
 import type { BlobHash } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import {
   type BlobRow,
+  collectableFlag,
   copySlot,
   damagedFlag,
   findSlot,
@@ -30,7 +31,6 @@ import {
   nextSlot,
   noteFlag,
   offsetWord,
-  partFlag,
   readHash,
   readRow,
   readSize,
@@ -55,18 +55,18 @@ export type TableSecret = readonly [number, number];
 const sizeEnd = 2 ** 48;
 const loadMax = 0.85;
 const growthFactor = 1.125;
-/** Addresses reserved for a shard, as a multiple of its first size; memory is taken as it grows. */
+/** Address space reserved for a shard, as a multiple of its initial size. Memory is committed as it grows. */
 const reservationFactor = 16;
 const loadMin = 0.4;
 const loadAfterShrink = 0.8;
 
-/** Words that tell readers in other threads about one shard. */
+/** The control words that readers in other threads check for each shard. */
 export const controlWordsPerShard = 3;
-/** Counts changes: odd while one is under way. */
+/** The seqlock's sequence number: odd while a change is in progress. */
 export const sequenceWord = 0;
-/** Slots the shard has. */
+/** The number of slots. */
 export const capacityWord = 1;
-/** Goes up when the shard moves to another buffer. */
+/** Incremented when the shard moves to another buffer. */
 export const bufferWord = 2;
 /** After the words of all shards: not zero if blobs may exist that are not in the table. */
 export const partialWord: number = controlWordsPerShard * shardCount;
@@ -94,7 +94,7 @@ export class BlobTable {
   readonly #used = new Uint32Array(shardCount);
   readonly #control = new Int32Array(new SharedArrayBuffer(4 * (partialWord + 1)));
   readonly #onMoves = new Set<(shard: number, moved: ShardBuffer) => void>();
-  /** In each shard, the slot where the next search for a row to drop begins. */
+  /** For each shard, the slot where the next eviction scan starts. */
   readonly #hands = new Uint32Array(shardCount);
   #scratch = new Uint32Array(0);
   #touched = 0;
@@ -132,7 +132,7 @@ export class BlobTable {
     return this.#byteLength;
   }
 
-  /** Hands the table to another thread, which must be told of every shard that moves from then on. */
+  /** Shares the table with another thread, which must be notified of every later shard move. */
   share(onMove: (shard: number, moved: ShardBuffer) => void): SharedTable {
     this.#onMoves.add(onMove);
     const buffers = this.#shards.map((_words, shard) => this.#bufferOf(shard));
@@ -148,7 +148,7 @@ export class BlobTable {
     return { buffer: this.#shards[shard]!.buffer, number: this.#control[controlWordsPerShard * shard + bufferWord]! };
   }
 
-  /** Called before and after each change of a shard, so that readers in other threads notice the change and look again. */
+  /** Called before and after each change to a shard, so that concurrent readers detect it and retry. */
   #noteChange(shard: number): void {
     Atomics.add(this.#control, controlWordsPerShard * shard + sequenceWord, 1);
   }
@@ -169,9 +169,8 @@ export class BlobTable {
   }
 
   /**
-   * The sizes of many blobs, in order; −1 for each that is absent or has one of the
-   * `hidden` flags. Before the first search, the slots where the searches begin are all
-   * touched, so that the processor fetches many of them from memory at the same time.
+   * The sizes of many blobs, in order; −1 for each that is absent or has a `hidden` flag. Touches all home slots first,
+   * as a prefetch, so that the cache misses overlap.
    */
   sizesOf(hashes: readonly BlobHash[], hidden: number): number[] {
     const count = hashes.length;
@@ -196,8 +195,8 @@ export class BlobTable {
 
   /** Adds a row, or replaces the one the hash has. */
   set(hash: BlobHash, row: BlobRow): void {
-    assert(Number.isInteger(row.size) && row.size >= 0 && row.size < sizeEnd, `size ${row.size} has no 48 bits`);
-    assert(isUint32(row.segment) && isUint32(row.offset), `place ${row.segment}:${row.offset} is not of 32 bits`);
+    assert(Number.isInteger(row.size) && row.size >= 0 && row.size < sizeEnd, `size ${row.size} does not fit in 48 bits`);
+    assert(isUint32(row.segment) && isUint32(row.offset), `location ${row.segment}:${row.offset} does not fit in 32 bits`);
     const mixed = this.#mix(hash);
     const shard = shardOfMix(mixed);
     this.#noteChange(shard);
@@ -222,7 +221,7 @@ export class BlobTable {
       this.#bytes += row.size;
     }
     words[at + sizeWord] = row.size;
-    const kind = (row.large ? largeFlag : 0) | (row.collectable ? partFlag : 0) | (row.note ? noteFlag : 0);
+    const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? noteFlag : 0);
     words[at + flagsWord] = Math.floor(row.size / uint32End) | usedFlag | kind | (row.damaged ? damagedFlag : 0);
     words[at + segmentWord] = row.segment;
     words[at + offsetWord] = row.offset;
@@ -255,15 +254,12 @@ export class BlobTable {
     }
   }
 
-  /**
-   * From now on, blobs may exist that are not in the table. Readers in
-   * other threads then do not know whether a blob without a row exists.
-   */
+  /** Marks the table as partial: from now on, a miss in another thread does not prove that a blob is absent. */
   becomePartial(): void {
     Atomics.store(this.#control, partialWord, 1);
   }
 
-  /** Deletes the next row of a shard for which `mayGo` is true. Returns false if there is none. */
+  /** Evicts the next row of a shard that `isEvictable` allows. Returns false if there is none. */
   dropOne(shard: number, mayGo: (hash: BlobHash) => boolean): boolean {
     const words = this.#shards[shard]!;
     const slotCount = words.length / wordsPerSlot;
@@ -315,7 +311,7 @@ export class BlobTable {
     return found;
   }
 
-  /** Every row's slot, one behind the other, as `decodeSlots` reads them. */
+  /** All used slots, concatenated, in the format that `decodeSlots` reads. */
   usedSlots(): Uint8Array {
     const slots = new Uint32Array(this.#count * wordsPerSlot);
     let to = 0;
@@ -329,14 +325,14 @@ export class BlobTable {
     return new Uint8Array(slots.buffer);
   }
 
-  /** The slots of one shard, not copied. They must be read at once, since the next change may move them. */
+  /** A view of one shard's slots. Read it before yielding, since the next change may move them. */
   shardWords(shard: number): ShardWords {
     return this.#shards[shard]!;
   }
 
   /**
-   * Fills an empty shard with a copy of slots that `shardWords` returned for a table with
-   * the same secret. Returns false, and changes nothing, if a search in them could go wrong.
+   * Fills an empty shard with a copy of the `shardWords` of a table with the same secret. Returns false, and changes
+   * nothing, if the slots violate the probing invariants.
    */
   adoptShard(shard: number, slots: Uint32Array): boolean {
     assert(this.#used[shard] === 0, 'only an empty shard is filled');
@@ -362,7 +358,9 @@ export class BlobTable {
     return (Math.imul(words[at + 6]!, this.#multiplierA) + Math.imul(words[at + 7]!, this.#multiplierB)) >>> 0;
   }
 
-  /** Gives a shard `capacity` slots. Where a search begins rises with the mixed hash, so slots are read and written nearly in order. */
+  /**
+   * Resizes a shard to `capacity` slots. Home slots are monotonic in the mixed hash, so rehashing is nearly sequential.
+   */
   #resize(shard: number, capacity: number): ShardWords {
     const old = this.#shards[shard]!;
     let words: ShardWords;
@@ -399,7 +397,7 @@ export class BlobTable {
     for (const onMove of this.#onMoves) onMove(shard, this.#bufferOf(shard));
   }
 
-  /** Empties a slot, and closes the gap: rows that a search could no longer reach across it move into it. */
+  /** Backward-shift deletion: empties a slot, and moves up the rows that the gap would make unreachable. */
   #shiftBack(words: ShardWords, emptied: number): void {
     let hole = emptied;
     for (let at = nextSlot(words, hole); isUsed(words, at); at = nextSlot(words, at)) {

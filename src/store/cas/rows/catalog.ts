@@ -1,12 +1,10 @@
-// Knows which blobs there are and where they are. It has rows in memory, the live bytes of each segment,
-// and the index, to which changed rows are written later. A row changes only when its record is durable,
-// in log order, and within one step of the event loop. So at any moment, memory and index together say
-// what a replay of the log up to its end would give, except for deletions under way. Only one flush at a
-// time writes the changed rows, and the log position they belong to, as one synced batch.
+// The catalog maps each blob to its location. It combines the rows in memory, the live bytes of each segment, and the
+// persistent index, to which changed rows are written back later. A row changes only when its record is durable,
+// synchronously and in log order. So memory and index together always equal a replay of the whole log, except for
+// deletes in flight. One flush at a time writes the changed rows and their log position as one synced batch.
 //
-// If memory has no row for a hash, the index decides, unless the hash is pending: changed since the
-// index was written, or hidden by a deletion. Memory never drops the rows of pending hashes, so for
-// those it decides alone. Therefore all answers are exact.
+// A lookup that misses in memory goes to the index, unless the hash is pending: changed since the last flush, or hidden
+// by a delete. Rows of pending hashes are never evicted from memory, so every lookup is exact.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStat, ListOptions, StatOptions } from '../../../base/blob-store.js';
@@ -23,9 +21,9 @@ import type { TableSource } from './table-file.js';
 import { hiddenFlags, isHidden } from './table-slot.js';
 
 export interface CatalogListOptions extends ListOptions {
-  /** Nobody wants to know what comes behind this hash, though some of it may be listed. */
+  /** A hint that the caller needs nothing after this hash. The result may still go beyond it. */
   readonly end?: BlobHash | undefined;
-  /** Lists notes, with their keys, instead of blobs. */
+  /** Lists key records instead of blobs. */
   readonly notesOnly?: true | undefined;
   /** Lists the blobs that are known to be damaged, instead of all others. */
   readonly damagedOnly?: true | undefined;
@@ -33,7 +31,7 @@ export interface CatalogListOptions extends ListOptions {
 
 /** What the catalog needs of the log it follows. */
 export interface CatalogLog {
-  /** The catalog has been told of every record before this position, and of none after it. */
+  /** The catalog has applied every record before this position, and none after it. */
   end(): LogPosition;
   /** Makes everything before the current end durable, files that records refer to included. */
   makeDurable(): Promise<void>;
@@ -42,11 +40,11 @@ export interface CatalogLog {
 export interface CatalogDeps {
   readonly memory: MemoryRows;
   readonly index: IndexDb;
-  /** The sums over the index's rows. From now on the catalog changes them. */
+  /** The totals over the index's rows. The catalog takes ownership of them. */
   readonly usage: SegmentUsage;
   /** The log position that the index has reached. */
   readonly indexedTo: LogPosition | undefined;
-  /** Changes after which memory may be worth saving. */
+  /** The minimum number of changes between checkpoints. */
   readonly saveChangesMin: number;
   readonly log: CatalogLog;
 }
@@ -66,12 +64,12 @@ export class Catalog {
   #inFlush: ReadonlySet<string>[] = [];
   /** Rows hidden by a delete whose tombstone is not durable yet. Until it is, the index must keep them. */
   readonly #condemned = new Map<string, BlobRow>();
-  /** While memory is being saved, the rows that were hidden at any moment of that. */
+  /** During a checkpoint: the rows that were hidden at any time since it began. */
   #hiddenInSave: Map<string, BlobRow> | undefined;
   #deletedCount = 0;
   #flushing: Promise<void> | undefined;
   #flushCount = 0;
-  /** What a replay from the last saved table would have to do. */
+  /** The work that a replay from the last checkpoint would have to do. */
   #unsaved = { changes: 0, logBytes: 0 };
 
   constructor({ memory, index, usage, indexedTo, saveChangesMin, log }: CatalogDeps) {
@@ -88,12 +86,12 @@ export class Catalog {
     return this.#changed.size;
   }
 
-  /** How many blobs were hidden by a delete, or found damaged, since the start. Those that came back count, too. */
+  /** The number of blobs hidden by a delete or found damaged since startup, including those that were restored. */
   get deletedCount(): number {
     return this.#deletedCount;
   }
 
-  /** What memory has of the rows: all, or as many as fit. */
+  /** The rows in memory: all, or as many as fit. */
   get table(): BlobTable {
     return this.#memory.table;
   }
@@ -111,7 +109,7 @@ export class Catalog {
 
   readonly #mayGo = (hash: BlobHash): boolean => !this.#isPending(hashKey(hash));
 
-  /** Whether the index has to be asked for a row that is not in the table. */
+  /** Whether a hash that misses in the table needs an index lookup. */
   #isElsewhere(hash: BlobHash): boolean {
     return this.#memory.mayBeElsewhere(hash) && !this.#isPending(hashKey(hash));
   }
@@ -130,21 +128,21 @@ export class Catalog {
     return this.#memory.table.sizeOf(hash) >= 0 || (this.#isElsewhere(hash) && this.find(hash) !== undefined);
   }
 
-  /** Like `find`: there is a copy that is not known to be damaged. */
+  /** Whether there is a copy that is not known to be damaged. May block like `find`. */
   hasWhole(hash: BlobHash): boolean {
     const row = this.find(hash);
     return row !== undefined && !row.damaged;
   }
 
-  /** Like `hasWhole`, but false if the blob is only a part. */
+  /** Like `hasWhole`, but false for a collectable blob. */
   hasKept(hash: BlobHash): boolean {
     const row = this.find(hash);
     return row !== undefined && !row.damaged && !row.collectable;
   }
 
   /**
-   * The size of each blob, in order; undefined for those that are absent or
-   * damaged. Made for many hashes: reading the index does not block the event loop.
+   * The size of each blob, in order; undefined if absent or damaged. Suits large batches, since it reads the index
+   * asynchronously.
    */
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     const sizes = this.#memory.table.sizesOf(hashes, hiddenFlags(options));
@@ -160,7 +158,7 @@ export class Catalog {
     return rows;
   }
 
-  /** Fills in the answers that the table does not have. */
+  /** Fills in the table's misses from the index. */
   async #askIndex<T>(
     hashes: readonly BlobHash[],
     answers: (T | undefined)[],
@@ -181,7 +179,7 @@ export class Catalog {
   async #storedRows(hashes: readonly BlobHash[]): Promise<(BlobRow | undefined)[]> {
     const flushCount = this.#flushCount;
     const rows = await this.#index.rows(hashes);
-    // If a flush has ended meanwhile, these rows may be out of date, and memory must not keep them.
+    // If a flush has ended meanwhile, these rows may be stale and must not be cached.
     if (flushCount !== this.#flushCount) return rows;
     for (const [i, row] of rows.entries()) {
       const hash = hashes[i]!;
@@ -191,7 +189,7 @@ export class Catalog {
     return rows;
   }
 
-  /** Says where a blob is from now on. */
+  /** Sets a blob's row. */
   place(hash: BlobHash, row: BlobRow): void {
     const old = this.find(hash);
     if (old !== undefined) this.usage.removeBlob(old);
@@ -207,7 +205,7 @@ export class Catalog {
     if (this.#changed.size === limits.indexLagRowsMax) this.onLag();
   }
 
-  /** Marks the copy of a blob at this place as damaged. Returns false if it is marked already, or the blob's row points elsewhere. */
+  /** Marks the copy at this location as damaged. Returns false if it is already marked, or the row points elsewhere. */
   markDamaged(hash: BlobHash, copy: LogPosition): boolean {
     const row = this.find(hash);
     if (row === undefined || row.damaged || !isSamePosition(row, copy)) return false;
@@ -216,10 +214,7 @@ export class Catalog {
     return true;
   }
 
-  /**
-   * While the store is being opened: tells memory of a record that the
-   * index has followed already. `row` is undefined for a tombstone.
-   */
+  /** During recovery: applies a record that the index already has to memory. `row` is undefined for a tombstone. */
   catchUp(hash: BlobHash, row: BlobRow | undefined): void {
     this.#memory.catchUp(hash, row);
     this.#unsaved.changes++;
@@ -227,8 +222,8 @@ export class Catalog {
   }
 
   /**
-   * While the store is being opened: gives memory the row that the index has, before a change
-   * that is new to both. Memory may have missed that row, if the record it came from is gone.
+   * During recovery: loads the index's row into memory, before a change that is new to both. Memory may lack that row
+   * if its record was compacted away.
    */
   trustIndex(hash: BlobHash): void {
     if (this.#isPending(hashKey(hash))) return;
@@ -247,24 +242,24 @@ export class Catalog {
     this.#hiddenInSave?.set(key, row);
   }
 
-  /** The condemned blob's tombstone is durable. */
+  /** Completes the delete of a hidden blob, once its tombstone is durable. */
   forget(hash: BlobHash): void {
     const key = hashKey(hash);
     this.#condemned.delete(key);
     this.#noteChange(key);
   }
 
-  /** The condemned blob's tombstone could not be written: it is back, unless it was stored again meanwhile. */
+  /** Unhides a blob whose tombstone could not be written, unless it was stored again meanwhile. */
   restore(hash: BlobHash): void {
     const key = hashKey(hash);
     const row = this.#condemned.get(key);
-    // The row must be placed before the blob leaves `#condemned`. Otherwise `place`
-    // would find the index's row, and subtract it from the sums a second time.
+    // Place the row before removing it from `#hidden`. Otherwise `place` would find the index's row and subtract it
+    // from the totals a second time.
     if (row !== undefined && this.#memory.table.sizeOf(hash) < 0) this.place(hash, row);
     this.#condemned.delete(key);
   }
 
-  /** Whether a row points into the segment, or would if a delete under way failed. */
+  /** Whether a row points into the segment, or would if a delete in flight failed. */
   hasRowsIn(segment: number): boolean {
     if (this.usage.blobBytes(segment) > 0) return true;
     for (const row of this.#condemned.values()) if (row.segment === segment) return true;
@@ -276,7 +271,7 @@ export class Catalog {
     return this.#log.makeDurable();
   }
 
-  /** Removes a row while the store is being opened. */
+  /** Removes a row without writing a tombstone, as when replaying a log. */
   drop(hash: BlobHash): void {
     const row = this.find(hash);
     if (row === undefined) return;
@@ -284,7 +279,7 @@ export class Catalog {
     this.forget(hash);
   }
 
-  /** Removes the rows into segments that are gone. Walks the whole index. */
+  /** Removes the rows that point into removed segments. Scans the whole index. */
   async dropRowsInto(isGone: (segment: number) => boolean): Promise<void> {
     for await (const entries of this.#index.entries()) {
       for (const { hash, row } of entries) {
@@ -322,9 +317,9 @@ export class Catalog {
   }
 
   /**
-   * Returns all changes, with the log position that they belong to exactly. Many changes
-   * are gathered in steps. What changes between two steps is gathered again, until the
-   * rest fits into one step. The steps grow, so that gathering catches up with any writer.
+   * Returns all changes with the exact log position that they reflect. A large set is collected in steps, and rows that
+   * change between steps are collected again, until the rest fits in one step. The steps double in size, so the loop
+   * catches up with any writer.
    */
   async #gather(): Promise<{ changes: IndexChange[]; position: LogPosition }> {
     const changes: IndexChange[] = [];
@@ -369,7 +364,7 @@ export class Catalog {
     await this.#memory.trim(this.#mayGo);
   }
 
-  /** Whether opening the store after a crash would take long, because much has changed since the table was saved. */
+  /** Whether a checkpoint is due, because recovery from the last one would take long. */
   get shouldSave(): boolean {
     const { changes, logBytes } = this.#unsaved;
     const changesMax = this.usage.rows / limits.tableSaveRowsPerChange;
@@ -381,8 +376,8 @@ export class Catalog {
   }
 
   /**
-   * Saves the rows in memory by `save`, so that they can be loaded again together with the index. Other calls
-   * may run meanwhile, but only one save at a time. Returns what `save` returns: whether it was completed.
+   * Checkpoints the rows in memory through `save`. Other calls may run concurrently, but not another checkpoint.
+   * Returns the result of `save`: whether it completed.
    */
   async saveMemory(
     save: (source: TableSource) => Promise<boolean>,
@@ -425,7 +420,7 @@ export class Catalog {
     return this.#listIndexed(options);
   }
 
-  /** Lists blobs when the index cannot be written, and adds the changes that it lacks. */
+  /** The fallback when the index cannot be flushed: merges the pending changes into its listing. */
   async #listBeside(options: CatalogListOptions): Promise<Digest[]> {
     const { after, limit } = options;
     const found = new Map<string, Digest>();
@@ -452,7 +447,7 @@ export class Catalog {
     const found: Digest[] = [];
     let from = after;
     while (found.length < limit) {
-      // There may be few of these among many blobs, so rows are read in large steps.
+      // Matches may be sparse, so read rows in large batches.
       const wanted = collectableOnly || damagedOnly || notesOnly ? limits.indexStepRowsMax : limit - found.length;
       const entries = await this.#index.list(from, wanted);
       for (const { hash, row } of entries) {

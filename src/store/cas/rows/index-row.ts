@@ -1,7 +1,7 @@
-// Keys and values of the index, byte by byte; the tables are in docs/FORMATS.md. Every value ends in a CRC-32 over
-// its key and itself, because LevelDB does not check what it reads from its tables by default. The state value
-// holds the number of rows and the sum of their checksums, so that reading all rows shows whether LevelDB has lost
-// a row, or brought back an old one. The usage value sums up the rows, so that opening a store need not read them.
+// Encodes the keys and values of the index (docs/reference/formats.md). Every value ends in a CRC-32 over its key and
+// itself, because LevelDB does not verify table reads by default. The state value holds the number of rows and the sum
+// of their checksums, so a full scan detects a lost or resurrected row. The usage value holds the totals, so that
+// opening a store need not scan the rows.
 
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 import { assert, CairnError } from '../../../base/errors.js';
@@ -18,16 +18,16 @@ const rowKeyBytes = 1 + hashLength;
 const valueBytes = 36;
 const checksumOffset = 32;
 const usageHeadBytes = 24;
-/** Behind the head, where there are notes. */
+/** Follows the head if there are key records. */
 const noteSumBytes = 16;
 const usageEntryBytes = 12;
 
 const version = 1;
-/** The version of a usage value that sums up notes, too. */
+/** The version of a usage value that includes key records. */
 const withNotesVersion = 2;
 const largeFlag = 1;
 const damagedFlag = 2;
-const partFlag = 4;
+const collectableFlag = 4;
 const noteFlag = 8;
 const positionFlag = 1;
 
@@ -46,7 +46,7 @@ export const formatValue: Uint8Array = Buffer.from('cairn index 2');
 export const stateKey: Uint8Array = Buffer.from('m/state');
 export const usageKey: Uint8Array = Buffer.from('m/usage');
 
-/** Every key lies between these two, meta before rows. */
+/** All keys are in this range, meta keys before rows. */
 export const firstKey: Uint8Array = Uint8Array.of(metaPrefix);
 export const keysEnd: Uint8Array = Uint8Array.of(rowPrefix + 1);
 export const firstRowKey: Uint8Array = Uint8Array.of(rowPrefix);
@@ -68,16 +68,16 @@ export function decodeRowKey(key: Uint8Array): BlobHash {
 }
 
 export function encodeRow(key: Uint8Array, row: BlobRow): Uint8Array {
-  assert(Number.isSafeInteger(row.size) && row.size >= 0, `${row.size} is no size`);
+  assert(Number.isSafeInteger(row.size) && row.size >= 0, `${row.size} is not a valid size`);
   const value = Buffer.alloc(valueBytes);
   value[0] = version;
-  const kind = (row.large ? largeFlag : 0) | (row.collectable ? partFlag : 0) | (row.note ? noteFlag : 0);
+  const kind = (row.large ? largeFlag : 0) | (row.collectable ? collectableFlag : 0) | (row.note ? noteFlag : 0);
   value[1] = kind | (row.damaged ? damagedFlag : 0);
   value.writeUInt32LE(row.segment, 4);
   value.writeUInt32LE(row.offset, 8);
-  // 12: u32, kept for the time of last use
+  // 12: u32, reserved for the time of last use
   writeUint64(value, 16, row.size);
-  // 24: u64, kept for keep-until
+  // 24: u64, reserved for a lease expiry
   return seal(key, value);
 }
 
@@ -90,7 +90,7 @@ export function decodeRow(key: Uint8Array, value: Uint8Array): BlobRow {
     offset: bytes.readUInt32LE(8),
     large: (bytes[1]! & largeFlag) !== 0,
     damaged: (bytes[1]! & damagedFlag) !== 0 || undefined,
-    collectable: (bytes[1]! & partFlag) !== 0 || undefined,
+    collectable: (bytes[1]! & collectableFlag) !== 0 || undefined,
     note: (bytes[1]! & noteFlag) !== 0 || undefined,
   };
 }

@@ -1,18 +1,18 @@
-// Lets a store open on a full disk without its index. The old index is deleted, which leaves
-// its space to the metadata. The first batch that comes when `mayOpen` allows it makes a new
-// index. Until then there are no rows in it, and the store knows them from its log.
+// Lets a store open on a full disk without its index. Deleting the old index leaves its space to the metadata. The
+// first batch that `mayOpen` allows creates a new one. Until then the index is empty, and the rows come from replaying
+// the log.
 
 import { CairnError } from '../../../base/errors.js';
 import type { IndexDb, IndexHome } from './index-db.js';
 import { SegmentUsage } from './segment-usage.js';
 
-/** `mayOpen` tells whether the index may take up space again. */
+/** `mayOpen` returns whether the index may use disk space again. */
 export function lateIndexHome(home: IndexHome, mayOpen: () => Promise<boolean>): IndexHome {
   return {
     async open(makeSpace) {
       await home.destroy();
       return lateIndex(async () => {
-        if (!(await mayOpen())) throw new CairnError('no_space', 'the index waits for room');
+        if (!(await mayOpen())) throw new CairnError('no_space', 'the index cannot be created until disk space is freed');
         return home.open(makeSpace);
       });
     },

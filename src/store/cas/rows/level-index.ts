@@ -1,6 +1,5 @@
-// The index in LevelDB. One process holds the directory at a time; every batch is synced.
-// LevelDB may still lose its last batches in a crash, and any batch after damage. Rows
-// that are missing in the middle are noticed by the state value (see index-row.ts).
+// The index in LevelDB. One process has the directory open at a time, and every batch is synced. LevelDB may still lose
+// its last batches in a crash, or any batch after damage; the state value detects gaps (see `index-row.ts`).
 
 import { writeFileSync } from 'node:fs';
 import { access, rm, writeFile } from 'node:fs/promises';
@@ -37,11 +36,11 @@ import {
 import { SegmentUsage } from './segment-usage.js';
 
 /**
- * LevelDB aborts the process when it reads certain damaged tables. This file exists while all rows are
- * read, so that after such an abort the next start takes the index for damaged instead of reading it again.
+ * LevelDB aborts the process on some damaged tables. This marker file exists during a full scan, so that after such an
+ * abort the next start treats the index as damaged instead of crashing again.
  */
 const walkMarker = 'WALK';
-/** This file exists once damage was found. The next start then makes the index anew, since it might not come across the damage itself. */
+/** This marker file makes the next start rebuild the index, since that start might not run into the damage itself. */
 const damageMarker = 'DAMAGED';
 
 export class LevelIndex implements IndexDb {
@@ -79,7 +78,7 @@ export class LevelIndex implements IndexDb {
     }
   }
 
-  /** Deletes the index, also a damaged one; absent is no error. It must not be open. */
+  /** Deletes the index, even a damaged one. It must be closed. Succeeds if there is none. */
   static async destroy(directory: string): Promise<void> {
     // The marker comes first, since LevelDB would open a half-deleted index as if it were an
     // older one. Renaming the directory instead fails if it is part of a container image.
@@ -157,7 +156,7 @@ export class LevelIndex implements IndexDb {
   async *entries(): AsyncIterable<readonly IndexEntry[]> {
     this.#refuseWhenClosed();
     await this.#beginWalk();
-    // A cursor sees the database at one moment, so the state value, which comes first, matches the rows that follow.
+    // A cursor reads a snapshot, so the state value, which comes first, matches the rows that follow.
     const cursor = this.#db.cursor({ gte: firstKey, lt: keysEnd });
     let state = emptyState;
     let count = 0;
@@ -183,7 +182,7 @@ export class LevelIndex implements IndexDb {
       await this.#endWalk();
     }
     if (count !== state.count || sum !== state.sum) {
-      throw new CairnError('corrupt', `the index holds ${count} rows, and they are not the ${state.count} written`);
+      throw new CairnError('corrupt', `the index holds ${count} rows that do not match the ${state.count} written`);
     }
   }
 
@@ -246,10 +245,10 @@ async function checkFormat(db: LevelDb): Promise<void> {
   const [format] = await db.getMany([formatKey]);
   if (format === undefined) {
     const rows = await db.list({ gte: new Uint8Array(0) }, 1);
-    if (rows.length > 0) throw new CairnError('corrupt', 'the index does not say its format');
+    if (rows.length > 0) throw new CairnError('corrupt', 'the index has no format marker');
     await db.write((set) => set(formatKey, formatValue));
   } else if (Buffer.compare(format, formatValue) !== 0) {
-    throw new CairnError('corrupt', 'the index is of another format');
+    throw new CairnError('corrupt', 'the index has an unknown format');
   }
 }
 

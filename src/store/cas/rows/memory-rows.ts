@@ -1,6 +1,6 @@
-// The rows in memory: all of them, in the exact table; or, if not all fit, as many as fit, and a filter over all
-// hashes. A row that is not in the table is then in the index, unless the filter excludes it. A row is dropped from
-// the table only if the index has it; which rows go is left to chance. The filter is built before it is needed.
+// The rows in memory: all of them if they fit; otherwise a subset, plus a Bloom filter of all hashes that saves index
+// lookups for absent blobs. Eviction is random, and removes only rows that the index has. The filter is built before
+// the table fills up.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobHash } from '../../../base/digest.js';
@@ -12,9 +12,9 @@ import { shardCount } from './table-slot.js';
 
 /** The most bytes that a row takes in the table: a slot of 48 bytes at a load of 0.75. */
 const rowBytes = 64;
-/** The part of the memory that one filter takes. There are two while a new one is being filled. */
+/** The fraction of the memory that one filter takes. There are two while a new one is built. */
 const filterPart = 1 / 16;
-/** The first filter is built when the table has this part of the rows that fit. */
+/** The first filter is built when the table reaches this fraction of its capacity. */
 const nearlyFull = 7 / 8;
 
 export interface MemoryShares {
@@ -32,7 +32,7 @@ export class MemoryRows {
   readonly table: BlobTable;
   readonly shares: MemoryShares;
   #filter: BlobFilter | undefined;
-  /** A filter that is being filled to take the other's place. */
+  /** The replacement filter, while it is being built. */
   #nextFilter: BlobFilter | undefined;
   #isComplete: boolean;
 
@@ -73,7 +73,7 @@ export class MemoryRows {
     this.table.delete(hash);
   }
 
-  /** Follows a change that the index has already. `row` is undefined if the index has none any more. */
+  /** Applies a change that the index already has. `row` is undefined for a delete. */
   catchUp(hash: BlobHash, row: BlobRow | undefined): void {
     if (this.#isComplete && row !== undefined) this.table.set(hash, row);
     else this.table.delete(hash);
@@ -85,7 +85,7 @@ export class MemoryRows {
     this.#nextFilter?.add(hash);
   }
 
-  /** Keeps a row of the index in memory, too. If there is no room, it takes the place of a row for which `mayGo` is true. */
+  /** Caches a row read from the index. If the shard is full, evicts a row that `isEvictable` allows. */
   keep(hash: BlobHash, row: BlobRow, mayGo: (hash: BlobHash) => boolean): void {
     const shard = this.table.shardOf(hash);
     const rowsMax = this.#rowsMaxIn(shard);
@@ -93,7 +93,7 @@ export class MemoryRows {
     if (this.table.countIn(shard) < rowsMax || this.table.dropOne(shard, mayGo)) this.table.set(hash, row);
   }
 
-  /** Whether a filter should be filled: the first one, or a new one without the hashes that are gone. */
+  /** Whether to build a filter: the first one, or a replacement without the deleted hashes. */
   needsFilter(blobCount: number): boolean {
     if (this.#filter === undefined) return this.table.count >= this.shares.rowsMax * nearlyFull;
     return this.#filter.addedCount > 2 * blobCount + limits.filterStaleCountMin;
@@ -105,7 +105,7 @@ export class MemoryRows {
     return this.#nextFilter;
   }
 
-  /** Puts the new filter to use. It must hold all hashes that have a row. */
+  /** Switches to the new filter, which must hold every hash that has a row. */
   endFilter(): void {
     this.#filter = this.#nextFilter;
     this.#nextFilter = undefined;
@@ -115,7 +115,7 @@ export class MemoryRows {
     this.#nextFilter = undefined;
   }
 
-  /** Drops rows that may go until no shard has more than its part. */
+  /** Evicts rows until no shard exceeds its share. */
   async trim(mayGo: (hash: BlobHash) => boolean): Promise<void> {
     if (this.#filter === undefined) return;
     let dropped = 0;
@@ -130,7 +130,7 @@ export class MemoryRows {
     }
   }
 
-  /** The shards' parts differ by one at most, and sum up to the whole. */
+  /** The shares differ by at most one, and add up to `rowsMax`. */
   #rowsMaxIn(shard: number): number {
     return Math.floor((this.shares.rowsMax + shard) / shardCount);
   }

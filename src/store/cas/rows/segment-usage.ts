@@ -1,5 +1,5 @@
-// Counts the blobs and notes, and the live bytes of each log segment, which are what compaction would have to
-// copy. Every change of a row updates the counts, so that choosing a segment to compact needs no scan.
+// Totals of blobs and key records, and the live bytes of each log segment, which compaction would have to copy. Every
+// row change updates them, so choosing a segment to compact needs no scan.
 
 import { blobRecordBytes } from './blob-records.js';
 import type { BlobRow } from './blob-table.js';
@@ -15,7 +15,7 @@ export class SegmentUsage {
   /** Number of blobs, and sum of their sizes. */
   blobs = 0;
   bytes = 0;
-  /** The same of notes. */
+  /** The same for key records. */
   keyRecords = 0;
   keyRecordBytes = 0;
   /** Rows of blobs that are known to be damaged. */
@@ -35,7 +35,7 @@ export class SegmentUsage {
     return this.blobs + this.keyRecords;
   }
 
-  /** The same for a note's row. */
+  /** Also counts the rows of key records. */
   addBlob(row: BlobRow): void {
     this.#count(row, 1);
   }

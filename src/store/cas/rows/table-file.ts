@@ -1,11 +1,10 @@
-// Saves the table in memory and its filter to a file, so that opening a store reads this file instead
-// of the whole index. The table may change while it is saved: the file has each row as it was when
-// the saving began, or as it became later. A replay of the log from the position in the file brings
-// all rows up to date. A file that cannot be used is no error, since everything in it can be derived.
+// Checkpoints the in-memory table and its Bloom filter to a file, which a store loads at startup instead of scanning
+// the index. The checkpoint is fuzzy: the table may change while it is written, so each row is at least as new as the
+// file's log position, and a replay from there brings all rows up to date. An unusable file is not an error, since it
+// is derived data.
 //
-// The file has a header of 64 bytes, then for each shard a header of 16 bytes and its slots as they
-// lie in memory, then the filter, then the closing part, which is known only when all that is
-// written. Checksums cover everything. The tables are in docs/FORMATS.md.
+// Layout (docs/reference/formats.md): a 64-byte header; for each shard, a 16-byte header and its slots as in memory;
+// the filter; and a trailer, which is known only at the end. Checksums cover everything.
 
 import { dirname } from 'node:path';
 import { CairnError } from '../../../base/errors.js';
@@ -25,22 +24,22 @@ export interface TableImage {
   readonly isComplete: boolean;
 }
 
-/** What is known when all shards have been copied. */
+/** The contents of the trailer. */
 export interface TableClosing {
-  /** The file is worth nothing without an index that has followed the log up to here. */
+  /** The checkpoint is valid only with an index that has reached this log position. */
   readonly indexedTo: LogPosition;
-  /** Rows that a delete had hidden at some moment of the copying. They may come back, if the delete fails. */
+  /** Rows that a delete had hidden at some time during the copy. They come back if the delete fails. */
   readonly hidden: readonly IndexEntry[];
 }
 
 export interface TableSource extends TableImage {
-  /** The table had everything that the log says before this position when the saving began. */
+  /** The log position that the table had reached when the checkpoint began. */
   readonly position: LogPosition;
   /** Called once, when all shards and the filter have been copied. */
   closing(): TableClosing;
-  /** Resolves when the index has followed far enough for the file to be used. Only then the file gets its name. */
+  /** Resolves when the index has caught up with the checkpoint. Only then is the file renamed into place. */
   indexed(): Promise<void>;
-  /** Whether to give up, because the file is no longer wanted. */
+  /** Whether to abandon the checkpoint. */
   isStopped(): boolean;
 }
 
@@ -111,7 +110,7 @@ async function writeTable(writer: PieceWriter, source: TableSource): Promise<boo
   for (let shard = 0; shard < shardCount; shard++) {
     if (source.isStopped()) return false;
     const words = table.shardWords(shard);
-    // A copy, made in one step: the shard may change while its pieces are written.
+    // Copy the shard without yielding, since it may change during the writes.
     if (slots.length < words.byteLength) slots = new Uint8Array(2 * words.byteLength);
     const copy = slots.subarray(0, words.byteLength);
     copy.set(new Uint8Array(words.buffer, words.byteOffset, words.byteLength));
@@ -202,10 +201,10 @@ function decodeHeader(bytes: Uint8Array): Header | undefined {
   return known ? { secret, position: readPosition(view, 32), isComplete, filterBytes, checksum } : undefined;
 }
 
-/** Encodes the closing part. `checksum` is that of the filter, which comes before it in the file. */
+/** `checksum` is that of the filter, which precedes the trailer. */
 function encodeClosing(checksum: number, source: TableSource): Uint8Array {
   const { indexedTo, hidden } = source.closing();
-  // A table of their own puts the rows into slots.
+  // A scratch table encodes the rows as slots.
   const rows = new BlobTable(source.table.secret);
   for (const { hash, row } of hidden) rows.set(hash, row);
   const slots = rows.usedSlots();
@@ -265,13 +264,13 @@ function decodeShardHeader(
   return { slotCount: view.getUint32(4, true), checksum: view.getUint32(8, true) };
 }
 
-/** Writes what it is given in order, in pieces of one size. */
+/** A buffered sequential writer. */
 class PieceWriter {
   readonly #file: OpenFile;
   readonly #piece = new Uint8Array(limits.tablePieceBytesMax);
   #filled = 0;
   #position = 0;
-  /** Once this is set, it goes on over all bytes that are put. */
+  /** Once set, a running CRC-32 of all further bytes. */
   checksum: number | undefined;
 
   constructor(file: OpenFile) {
@@ -298,7 +297,7 @@ class PieceWriter {
   }
 }
 
-/** Reads a file from its beginning, in pieces of one size. */
+/** A buffered sequential reader. */
 class PieceReader {
   readonly #file: OpenFile;
   readonly #piece = new Uint8Array(limits.tablePieceBytesMax);

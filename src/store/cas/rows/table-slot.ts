@@ -1,10 +1,10 @@
-// One slot of the table of blobs: how a row lies in its twelve words, and how
-// slots are searched. The table and its readers in other threads share this code.
+// The layout of a row in the twelve words of a table slot, and the probing. Shared by the table and its readers in
+// other threads.
 
 import type { StatOptions } from '../../../base/blob-store.js';
 import { type BlobHash, hashLength, toHash } from '../../../base/digest.js';
 
-/** Where a blob is: the place of its record in the log. */
+/** A blob's entry in the index: its size, its flags and the location of its log record. */
 export interface BlobRow {
   /** Length of the blob in bytes, below 2⁴⁸. */
   readonly size: number;
@@ -12,13 +12,13 @@ export interface BlobRow {
   readonly segment: number;
   /** Byte in the segment where the record begins, below 2³². */
   readonly offset: number;
-  /** The record only names the blob; its bytes are in a file of their own. */
+  /** The record only points to the blob, whose bytes are in a separate file. */
   readonly large: boolean;
-  /** Some of its bytes are damaged. The blob counts as missing, but its undamaged parts can be read. */
+  /** The blob counts as missing, but its intact blocks can be read. */
   readonly damaged?: true | undefined;
-  /** Kept only as long as something needs it. */
+  /** GC deletes the blob once it is unreachable. */
   readonly collectable?: true | undefined;
-  /** A note, which is no blob: its hash is a key that its writer has chosen. */
+  /** The row belongs to a key record, and its hash is the key. */
   readonly note?: true | undefined;
 }
 
@@ -38,11 +38,11 @@ export const sizeWord = 8;
 export const flagsWord = 9;
 export const segmentWord = 10;
 export const offsetWord = 11;
-// The 11 flag bits above these five are kept for a coarse time of last use.
+// The 11 flag bits above these five are reserved for a coarse time of last use.
 export const largeFlag = 1 << 16;
 export const usedFlag = 1 << 17;
 export const damagedFlag = 1 << 18;
-export const partFlag = 1 << 19;
+export const collectableFlag = 1 << 19;
 export const noteFlag = 1 << 20;
 
 export const uint32End = 2 ** 32;
@@ -70,7 +70,7 @@ export function findSlot(words: Uint32Array, mixed: number, hash: Uint8Array): n
   const word6 = lowWord(hash, 24);
   const word7 = lowWord(hash, 28);
   let at = homeOf(words, mixed);
-  // There always is an empty slot, but a run that another thread is changing may seem to have no end.
+  // There is always an empty slot, but bound the loop: a run that another thread is changing may seem endless.
   for (let left = words.length; left > 0 && isUsed(words, at); left -= wordsPerSlot) {
     if (words[at + 7] === word7 && words[at + 6] === word6 && holdsRest(words, at, hash)) return at;
     at = nextSlot(words, at);
@@ -84,8 +84,8 @@ function holdsRest(words: Uint32Array, at: number, hash: Uint8Array): boolean {
 }
 
 /**
- * Where the search for a hash begins. The top bits of the mixed hash
- * choose the shard; the others, as a fraction of 1, choose the slot.
+ * The home slot, where probing starts. The top bits of the mixed hash choose the shard; the rest, as a fraction, choose
+ * the slot.
  */
 export function homeOf(words: Uint32Array, mixed: number): number {
   const capacity = words.length / wordsPerSlot;
@@ -105,17 +105,17 @@ export function hasFlags(words: Uint32Array, at: number, flags: number): boolean
   return (words[at + flagsWord]! & flags) !== 0;
 }
 
-/** The flags of rows that `stat` must take for absent. */
+/** The flags of rows that `stat` must report as absent. */
 export function hiddenFlags({ intent }: StatOptions): number {
-  return damagedFlag | noteFlag | (intent === 'keep' ? partFlag : 0);
+  return damagedFlag | noteFlag | (intent === 'keep' ? collectableFlag : 0);
 }
 
-/** The row as somebody sees it who asks for a blob. */
+/** Hides the rows of key records from blob lookups. */
 export function unlessNote(row: BlobRow | undefined): BlobRow | undefined {
   return row?.note ? undefined : row;
 }
 
-/** Whether `stat` must take the row for absent. */
+/** Whether `stat` must report the row as absent. */
 export function isHidden(row: BlobRow, { intent }: StatOptions): boolean {
   return row.damaged === true || row.note === true || (intent === 'keep' && row.collectable === true);
 }
@@ -135,7 +135,7 @@ export function readRow(words: Uint32Array, at: number): BlobRow {
     offset: words[at + offsetWord]!,
     large: (words[at + flagsWord]! & largeFlag) !== 0,
     damaged: hasFlags(words, at, damagedFlag) || undefined,
-    collectable: hasFlags(words, at, partFlag) || undefined,
+    collectable: hasFlags(words, at, collectableFlag) || undefined,
     note: hasFlags(words, at, noteFlag) || undefined,
   };
 }

@@ -1,15 +1,15 @@
-// Reads a blob table while its writer, in another thread, changes it. This is a seqlock: each shard has
-// a sequence number that is odd while the shard changes, and different afterwards. A search counts only
-// if the number was even before it, and the same after it; otherwise it is repeated.
+// Reads a blob table while another thread changes it, using a seqlock: each shard's sequence number is odd during a
+// change and different afterwards. A search is valid only if the number was even before it and the same after it;
+// otherwise it is retried.
 //
-// The search reads slots as the writer does, without atomic operations. None of these reads may move
-// past the two looks at the number. V8 moves no read across an atomic operation, and an x86 processor
-// none across an atomic load. For other processors the second look is an atomic exchange, which no
-// earlier read can pass (Boehm 2012, "Can seqlocks get along with programming language memory models?").
-// Atomic reads of every word would be as safe, but much slower, since V8 calls a function for each.
+// Slots are read without atomic operations, so these reads must not be reordered around the two loads of the number. V8
+// moves no read across an atomic operation, and x86 none across an atomic load. On other processors the second load is
+// an atomic read-modify-write, which no earlier read can pass (Boehm 2012, "Can seqlocks get along with programming
+// language memory models?"). Atomic reads of every word would be as safe, but much slower, since V8 calls a function
+// for each.
 //
-// A view never waits. If a shard keeps changing, or has moved to memory that the view has not been told
-// of yet, the answer is `unknown`, and the caller must ask the writer's thread.
+// A view never blocks. If a shard keeps changing, or has moved to a buffer that the view does not have yet, the result
+// is `unknown`, and the caller must ask the writer's thread.
 
 import type { BlobHash } from '../../../base/digest.js';
 import {
@@ -33,7 +33,7 @@ import {
   wordsPerSlot,
 } from './table-slot.js';
 
-/** How often a search is tried before the answer is `unknown`. */
+/** The number of attempts before the result is `unknown`. */
 const attemptsMax = 16;
 const keepsReadsInOrder = process.arch === 'x64' || process.arch === 'ia32';
 type Words = Uint32Array<SharedArrayBuffer>;
@@ -43,9 +43,9 @@ const noWords: Words = new Uint32Array(new SharedArrayBuffer(0));
 export class TableView {
   readonly #table: SharedTable;
   readonly #buffers: ShardBuffer[];
-  /** The slots of each shard, as many as there were at the last look. */
+  /** Each shard's slots, as of the last lookup. */
   readonly #words: Words[];
-  /** The sequence number of each shard at that look. */
+  /** Each shard's sequence number at that lookup. */
   readonly #sequences: Int32Array;
   #touched = 0;
 
@@ -63,7 +63,7 @@ export class TableView {
     this.#sequences[shard] = -1;
   }
 
-  /** Where a blob is; undefined when there is none; `unknown` when only the writer can tell. */
+  /** The blob's row; undefined if there is none; `unknown` if only the writer's thread can decide. */
   find(hash: BlobHash): BlobRow | undefined | 'unknown' {
     return this.#read(this.#mix(hash), hash, findRow);
   }
@@ -117,7 +117,7 @@ export class TableView {
     return 'unknown';
   }
 
-  /** The slots of a shard that had this sequence number a moment ago; undefined if the view does not have their buffer yet. */
+  /** The slots of a shard whose sequence number was just read. Undefined if the view does not have their buffer yet. */
   #wordsOf(shard: number, sequence: number): Words | undefined {
     const { control } = this.#table;
     const base = controlWordsPerShard * shard;

@@ -1,7 +1,6 @@
-// Reads old blobs again, so that damage is found while there may still be another copy of their bytes. The store is checked in
-// 256 parts, always the part whose last check is the longest ago, so a restart never leaves the same blobs for last. In the
-// background the parts are spread evenly over the time of a round, and most of the disk's time is left to others. `scrubNow`
-// checks all parts without a pause. Only one part is checked at a time.
+// Scrubbing: rereads all blobs to find latent damage while another copy may still exist. The scrubber checks one of 256
+// hash ranges at a time, always the least recently checked, so restarts cannot starve a range. In the background it
+// spreads the ranges evenly over a round and throttles its disk use. `scrubNow` checks all ranges unthrottled.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { allDone } from '../../../base/async/all-done.js';
@@ -29,25 +28,28 @@ export interface ScrubberDeps {
   readonly clock: Clock;
   readonly background: BackgroundTime;
   readonly report: StoreReport;
-  /** Checks the notes whose keys begin with this byte; undefined where there are none. */
+  /** Checks the key records whose keys start with this byte. Undefined if the store has none. */
   readonly checkKeyRecords?: ((firstByte: number) => Promise<void>) | undefined;
-  /** Called with each blob that is found damaged, to store its bytes again from another copy. Must not throw. */
+  /** Called for each damaged blob, to restore it from another replica. Must not throw. */
   readonly mend?: ((hash: BlobHash) => Promise<void>) | undefined;
 }
 
-/** What a scrub has come across. */
+/** The totals of a scrub. */
 export interface Scrubbed {
   readonly blobs: number;
   readonly bytes: number;
   readonly damaged: number;
-  /** Blobs that the disk failed to read. They may be whole, and are not set aside. */
+  /** Blobs whose reads failed with an I/O error. They may be intact, and are not quarantined. */
   readonly unreadable: number;
 }
 
 export interface ScrubState {
-  /** Every blob not counted below was whole at this time or later, in Unix time. 0 before the first round is over. */
+  /**
+   * Every blob not counted below was intact at this time or later, in Unix milliseconds. 0 until the first round
+   * completes.
+   */
   readonly checkedSince: number;
-  /** The part of the store that was checked at least once, from 0 to 1. */
+  /** The fraction of the store that has been checked at least once. */
   readonly checkedPart: number;
   readonly damaged: number;
   readonly unreadable: number;
@@ -69,7 +71,7 @@ export class Scrubber {
   readonly #closing = new AbortController();
   readonly #turns = new Semaphore(1);
   #background: Promise<void> | undefined;
-  /** Calls of `scrubNow` under way: while there are any, nothing pauses. */
+  /** The number of `scrubNow` calls in flight. Any of them disables throttling. */
   #hurried = 0;
 
   private constructor(deps: ScrubberDeps, record: ScrubRecord) {
@@ -81,13 +83,13 @@ export class Scrubber {
   static async open(deps: ScrubberDeps): Promise<Scrubber> {
     const record = await deps.place.read().catch((err: unknown) => {
       if (errorCode(err) !== 'corrupt') throw err;
-      deps.report('warn', 'when blobs were last checked is not known any more', { err });
+      deps.report('warn', 'the scrub record is damaged; scrubbing starts over', { err });
       return undefined;
     });
     return new Scrubber(deps, record ?? emptyScrubRecord);
   }
 
-  /** Starts to check blobs in the background. */
+  /** Starts background scrubbing. */
   start(): void {
     this.#background ??= this.#goRound();
   }
@@ -102,7 +104,10 @@ export class Scrubber {
     };
   }
 
-  /** A blob of this hash that is in the store was whole at this time or later, in Unix time. Undefined if it was never checked. */
+  /**
+   * A stored blob with this hash was intact at this time or later, in Unix milliseconds. Undefined if its range was
+   * never checked.
+   */
   checkedSince(hash: BlobHash): number | undefined {
     const { lookedAt, underWay } = this.#record;
     const part = hash[0]!;
@@ -110,7 +115,7 @@ export class Scrubber {
     return lookedAt[part] || undefined;
   }
 
-  /** Checks every blob, as fast as possible. Throws `canceled` when the signal is raised. */
+  /** Checks every blob as fast as possible. Throws `canceled` if the signal aborts. */
   async scrubNow({ signal, onProgress = () => {} }: ScrubOptions = {}): Promise<Scrubbed> {
     let total: Scrubbed = { blobs: 0, bytes: 0, damaged: 0, unreadable: 0 };
     this.#hurried++;
@@ -152,13 +157,13 @@ export class Scrubber {
           return this.#dueIn();
         })
         .catch((err: unknown) => {
-          if (!signal.aborted) report('warn', 'old blobs were not checked', { err });
+          if (!signal.aborted) report('warn', 'background scrubbing failed', { err });
           return partTime;
         });
     }
   }
 
-  /** The pause until the next part: none if a part was not checked for longer than a round takes. */
+  /** The delay before the next range; 0 if a range is overdue. */
   #dueIn(): number {
     const { lookedAt } = this.#record;
     const now = this.#deps.clock.now();
@@ -167,7 +172,7 @@ export class Scrubber {
     return Math.min(partTime, Math.max(0, Math.max(...lookedAt) + partTime - now));
   }
 
-  /** All parts, in the order of their last checks. */
+  /** All ranges, least recently checked first. */
   #byAge(): number[] {
     const { lookedAt } = this.#record;
     return [...lookedAt.keys()].sort((a, b) => lookedAt[a]! - lookedAt[b]!);
@@ -178,7 +183,7 @@ export class Scrubber {
     this.#isSaved = false;
   }
 
-  /** Checks a part, or the rest of it if it is under way. */
+  /** Checks a range, or resumes the one in progress. */
   async #lookAt(part: number, signal: AbortSignal | undefined, onFound: (found: Scrubbed) => void): Promise<void> {
     const { store, clock } = this.#deps;
     let at: PartUnderWay = this.#record.underWay ?? {
@@ -196,7 +201,7 @@ export class Scrubber {
       while (digests.length > 0) {
         this.#refuseWhenStopped(signal);
         const group = digests.splice(0, this.#hurried > 0 ? limits.scrubConcurrencyMax : 1);
-        // When one fails, the others must be over before the store may be closed.
+        // If one check fails, wait for the others, so that the store can be closed safely.
         const checks = group.map((digest) => this.#check(digest, at.unreadable, rest));
         const found = (await allDone<Scrubbed[]>(checks)).reduce(sum);
         at = { ...at, after: group.at(-1)!.hash, unreadable: at.unreadable + found.unreadable };
@@ -231,7 +236,7 @@ export class Scrubber {
     }
   }
 
-  /** Returns a function that pauses after each read, so that others get the thread and the disk. */
+  /** Returns a throttle to await after each read, which leaves the thread and the disk to other work. */
   #pace(signal: AbortSignal | undefined): (bytes: number) => Promise<void> {
     const { clock, background } = this.#deps;
     let resumed = clock.monotonic();
@@ -273,7 +278,7 @@ export class Scrubber {
     this.#isSaved = true;
     await place.write(this.#record).catch((err: unknown) => {
       this.#isSaved = false;
-      report('warn', 'it was not written down which blobs were checked', { err });
+      report('warn', 'saving the scrub record failed', { err });
     });
   }
 }

@@ -1,7 +1,6 @@
-// One `writeMany` of the local store. Small new blobs go into the log record by record, without
-// a promise for each; all others are written as by `write`. A slice of the blobs is hashed,
-// looked up and queued in one turn of the event loop, so nothing happens between looking up a
-// blob and the start of its commit. If a blob fails, the others are written all the same.
+// One `writeMany` call of the local store. New small blobs are enqueued in the log without a promise each; all others
+// go through `write`. Each slice of the batch is hashed, looked up and enqueued in one turn of the event loop, so
+// nothing comes between a blob's lookup and its commit. One blob's failure does not affect the others.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { Durability, NamedBlob, WriteResult } from '../../../base/blob-store.js';
@@ -36,14 +35,14 @@ export interface BatchWriterDeps {
   readonly areVerified: boolean;
   /** Called in log order, when a small blob's record is durable. */
   readonly appear: (digest: Digest, place: RecordPlace) => void;
-  /** Writes one blob that is large, or that another writer is committing at this moment. */
+  /** Writes one blob that is large, or that another writer is committing. */
   readonly writeOne: (blob: NamedBlob) => Promise<WriteResult>;
 }
 
 export class BatchWriter implements AppendObserver {
   readonly #deps: BatchWriterDeps;
   readonly #blobs: readonly NamedBlob[];
-  /** While a blob is under way, this has the answer that it gets if all goes well. */
+  /** For a blob in flight, this holds the result that it gets on success. */
   readonly #answers: (WriteResult | CairnError)[];
   readonly #others: Promise<void>[] = [];
   #underWay = 0;
@@ -57,7 +56,7 @@ export class BatchWriter implements AppendObserver {
     this.#answers = new Array(blobs.length);
   }
 
-  /** Called once. Resolves when every blob has its answer. */
+  /** Called once. Resolves when every blob has a result. */
   async run(): Promise<(WriteResult | CairnError)[]> {
     for (let next = 0; next < this.#blobs.length; ) {
       const { end, cost } = this.#slice(next);
@@ -75,7 +74,7 @@ export class BatchWriter implements AppendObserver {
     return this.#answers;
   }
 
-  /** Where the slice that starts here ends, and what it costs of a turn. */
+  /** The end of the slice that starts here, and its cost in the turn budget. */
   #slice(start: number): { readonly end: number; readonly cost: number } {
     const { writeSliceCountMax, writeSliceBytesMax } = limits;
     const endMax = Math.min(this.#blobs.length, start + writeSliceCountMax);
@@ -106,7 +105,7 @@ export class BatchWriter implements AppendObserver {
     const { log, catalog, commits, reserve, quota, collectable } = this.#deps;
     quota?.want(digest.hash);
     const existed = digest.size === 0 || (collectable ? catalog.hasWhole(digest.hash) : catalog.hasKept(digest.hash));
-    // A part that replaces a damaged blob may have to stay a standalone blob, which a single write decides.
+    // A collectable write that repairs a damaged blob may have to leave it standalone; `writeOne` decides that.
     if (!existed && ((collectable && catalog.has(digest.hash)) || !commits.tryBegin(digest.hash))) {
       this.#writeOther(index, blob);
       return;
@@ -165,6 +164,6 @@ export class BatchWriter implements AppendObserver {
 
   #refuse(index: number, error: unknown): void {
     if (!(error instanceof CairnError)) this.#defect ??= error;
-    this.#answers[index] = error instanceof CairnError ? error : new CairnError('internal', 'the write broke off');
+    this.#answers[index] = error instanceof CairnError ? error : new CairnError('internal', 'the write failed unexpectedly');
   }
 }

@@ -1,6 +1,6 @@
-// Commits blobs that were spooled: a small one with one record of the log, a large one with a file and a record that refers to it. The
-// blob is visible when that record is durable. The damaged copy of a blob is removed only when a new one is durable. So if it was wrongly
-// taken for damaged, that costs an upload, never a blob.
+// Commits spooled blobs: a small one as a log record, a large one as a file plus a record that points to it. A blob
+// becomes visible when its record is durable. A damaged copy is removed only after its replacement is durable, so a
+// false damage report costs an upload, never a blob.
 
 import type { WriteOptions, WriteResult } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, emptyDigest } from '../../../base/digest.js';
@@ -24,7 +24,7 @@ export interface BlobCommitsDeps extends OldFilesDeps {
   readonly syncFailure: SyncFailure;
   readonly reserve: DiskReserve;
   readonly quota: Quota | undefined;
-  /** Resolves when older versions refuse to open the directory, since they would lose such records. */
+  /** Sets the feature bit that makes older versions, which would lose such records, refuse the directory. */
   readonly allow: (records: NewerRecords) => Promise<void>;
 }
 
@@ -36,7 +36,7 @@ export class BlobCommits {
     this.#deps = deps;
   }
 
-  /** What was spooled belongs to this from the call on. */
+  /** Takes ownership of `spooled`. */
   async commit(spooled: Spooled, { expect, collectable }: WriteOptions): Promise<WriteResult> {
     const { digest } = spooled;
     const { catalog, files } = this.#deps;
@@ -48,7 +48,7 @@ export class BlobCommits {
       const existed = await this.queue.run(
         digest.hash,
         () => (collectable ? catalog.hasWhole(digest.hash) : this.#hasKept(digest.hash)),
-        () => this.#commitNew(spooled, collectable && this.#staysPart(digest.hash)),
+        () => this.#commitNew(spooled, collectable && this.#staysCollectable(digest.hash)),
       );
       if (existed) await dropSpooled(files.temporary, spooled);
       return this.result(digest, existed);
@@ -67,8 +67,10 @@ export class BlobCommits {
     return { digest, existed, durability: this.#deps.durability };
   }
 
-  /** A part that replaces a damaged standalone blob repairs that blob, so GC must not delete it later. */
-  #staysPart(hash: BlobHash): true | undefined {
+  /**
+   * A collectable write that repairs a damaged standalone blob must leave it standalone, so that GC does not delete it.
+   */
+  #staysCollectable(hash: BlobHash): true | undefined {
     const replaced = this.#deps.catalog.find(hash);
     return replaced === undefined || replaced.collectable === true || undefined;
   }
@@ -117,21 +119,21 @@ export class BlobCommits {
       await log.append(record, (place) => this.appear(digest, place, { large: true, collectable }));
     } catch (error) {
       lagging.forgetUnsynced(name);
-      // After a failed sync nobody knows whether the record is in the log, so
-      // the file must stay. If there is no record, the next opening sweeps it.
+      // After a failed sync the record may or may not be in the log, so keep the file. Recovery removes it if it is an
+      // orphan.
       if (errorCode(error) === 'storage') files.leaveBehind();
       else await files.condemn(name);
       throw error;
     }
     if (replaced === undefined) return;
     await closeForAll(this.#deps, digest.hash);
-    // If this fails, a later opening sweeps the old file.
+    // If this fails, the next recovery removes the old file.
     await dropFile(this.#deps, replaced.name).catch(() => {});
   }
 
   /**
-   * The file of the copy that a commit replaces, if that is a large one. Such a copy is
-   * damaged, or was stored only as a part. `name` is undefined if it cannot be found out.
+   * The file of the large copy, damaged or collectable, that a commit replaces. `name` is undefined if its record is
+   * unreadable.
    */
   async #replacedFile(hash: BlobHash): Promise<{ readonly name: LargeFileName | undefined } | undefined> {
     const row = this.#deps.catalog.find(hash);

@@ -1,11 +1,11 @@
-// Lets only one writer at a time commit a blob. Writers that have all its bytes meanwhile wait for that commit,
-// and share its success. Writers that are still receiving bytes are called back as soon as the blob is stored.
+// Serializes the commits of each blob. A writer that has all the bytes waits for the commit in flight and shares its
+// success. A writer that is still receiving bytes is called back as soon as the blob is stored.
 
 import { type Deferred, deferred } from '../../../base/async/deferred.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
 
-/** The end of a commit under way, as a promise only where somebody waits for it. */
+/** The end of a commit. Allocates its promise only if a caller waits for it. */
 class CommitEnd {
   #ended: Deferred<void> | undefined;
 
@@ -35,7 +35,7 @@ export class CommitQueue {
     };
   }
 
-  /** Tells everyone who waits that the blob is stored. */
+  /** Notifies the waiters that the blob is stored. */
   announce(stored: Digest): void {
     if (this.#waiting.size === 0) return;
     const callbacks = this.#waiting.get(hashKey(stored.hash));
@@ -43,7 +43,7 @@ export class CommitQueue {
     for (const callback of [...callbacks]) callback(stored);
   }
 
-  /** Resolves when the blob is next announced, or the signal is raised. */
+  /** Resolves when the blob is next announced, or the signal aborts. */
   async announced(hash: BlobHash, signal: AbortSignal): Promise<void> {
     let stopWaiting = () => {};
     await new Promise<void>((resolve) => {
@@ -60,8 +60,8 @@ export class CommitQueue {
   }
 
   /**
-   * Waits until no other commit of the blob is under way. Then runs `commit`, unless `isStored` says that there is no
-   * need, and returns what `isStored` said. Nothing happens between that call of `isStored` and the start of `commit`.
+   * Waits until no other commit of the blob is in flight, then runs `commit` unless `isStored` returns true. Returns
+   * that result. Does not yield between `isStored` and the start of `commit`.
    */
   async run(hash: BlobHash, isStored: () => boolean, commit: () => Promise<void>): Promise<boolean> {
     for (let other = this.settled(hash); other !== undefined; other = this.settled(hash)) await other;
@@ -77,7 +77,9 @@ export class CommitQueue {
     return false;
   }
 
-  /** Begins a commit, which the caller must finish by `end`. Returns false if another commit of the blob is under way. */
+  /**
+   * Begins a commit, which the caller must finish with `end`. Returns false if another commit of the blob is in flight.
+   */
   tryBegin(hash: BlobHash): boolean {
     const key = hashKey(hash);
     if (this.#committing.has(key)) return false;

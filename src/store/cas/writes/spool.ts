@@ -1,7 +1,7 @@
-// Takes in the bytes of one blob, and hashes them. Up to `packedBlobBytesMax` bytes stay in memory; a longer blob is written
-// to a temporary file, while a checksum is computed for each of its blocks. Nothing is visible until the store commits the
-// blob. Large pieces go to the file as they are, while the hash is computed beside the write; small ones are gathered first.
-// Between two pieces a spool holds at most `spoolBufferBytes`, so that a thousand stalled writers stay cheap.
+// Receives and hashes the bytes of one blob. Up to `packedBlobBytesMax` bytes stay in memory; a longer blob spills to a
+// temporary file, with a checksum for each block. Nothing is visible until the store commits the blob. Large pieces are
+// written directly and hashed during the write; small ones are buffered first. Between pieces a spool holds at most
+// `spoolBufferBytes`, so that a thousand stalled writers stay cheap.
 
 import type { Durability, WriteOptions } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
@@ -19,18 +19,18 @@ export type Spooled =
   | { readonly kind: 'packed'; readonly digest: Digest; readonly bytes: Uint8Array }
   | { readonly kind: 'large'; readonly digest: Digest; readonly file: OpenFile; readonly checksums: Uint8Array };
 
-/** The part of a spool that exists once the blob is too large to be packed. */
+/** The state of a spool that has spilled to a file. */
 interface Spilled {
   readonly file: OpenFile;
   readonly hasher: Hasher;
   readonly checksums: BlockChecksums;
-  /** Undefined in `memory` durability, which promises nothing about the disk. */
+  /** Undefined in `memory` durability, which does not sync. */
   readonly ahead: SyncAhead | undefined;
   position: number;
 }
 
 const noBytes = new Uint8Array(0);
-/** Memory for the first bytes of a blob that may be large. Its pieces may all be so long that none is gathered. */
+/** The initial buffer size for a blob that may be large, whose pieces may all bypass the buffer. */
 const firstBufferBytes = 4096;
 
 export class Spool {
@@ -40,7 +40,7 @@ export class Spool {
   readonly #sizeMax: number;
   readonly #announcedLarge: boolean;
   readonly #firstBufferBytes: number;
-  /** Holds gathered bytes. It grows only as needed, since large pieces mostly bypass it. */
+  /** Coalesces small pieces. It grows only as needed, since large pieces mostly bypass it. */
   #buffer: Uint8Array = noBytes;
   #buffered = 0;
   #size = 0;
@@ -76,7 +76,7 @@ export class Spool {
 
   #refuseSize(): never {
     if (this.#sizeMax === limits.blobBytesMax) {
-      throw new CairnError('too_large', `a blob has at most ${limits.blobBytesMax} bytes`);
+      throw new CairnError('too_large', `a blob must not exceed ${limits.blobBytesMax} bytes`);
     }
     throw new CairnError('digest_mismatch', `expected ${this.#sizeMax} bytes, got more`);
   }

@@ -1,5 +1,5 @@
-// One write up to its commit, in any thread. If the write has announced its blob, it is
-// answered as soon as another writer has stored that blob, even while its own sender stalls.
+// Runs one write up to its commit, in any thread. A write that has declared its digest completes as soon as another
+// writer stores that blob, even if its own sender has stalled.
 
 import { Interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobSource, Durability, WriteOptions, WriteResult } from '../../../base/blob-store.js';
@@ -13,15 +13,18 @@ import { Spool, type Spooled } from './spool.js';
 
 export interface Committer {
   readonly durability: Durability;
-  /** Commits what was spooled, which belongs to the committer from the call on. */
+  /** Commits the spooled blob, and takes ownership of it. */
   commit(spooled: Spooled, options: WriteOptions): Promise<WriteResult>;
-  /** Calls back when the blob is stored, or at once if it already is, and perhaps again. The returned function ends that. */
+  /**
+   * Calls back when the blob is stored, immediately if it already is, and possibly again. The returned function
+   * unsubscribes.
+   */
   whenStored(hash: BlobHash, callback: (stored: Digest) => void): () => void;
-  /** The answer to a write whose blob another has stored. */
+  /** The result for a write whose blob another writer has stored. */
   existed(digest: Digest): WriteResult;
 }
 
-/** Why a write that is still receiving bytes was cut short: somebody else has stored the blob. */
+/** Interrupts a write that is still receiving bytes, because another writer has stored the blob. */
 class StoredByAnother {
   constructor(readonly digest: Digest) {}
 }
@@ -50,7 +53,7 @@ export async function writeSource(
   }
 }
 
-/** Takes in all of a source, unless it is canceled or the blob it announced is stored by somebody else first. */
+/** Spools the whole source, unless the write is canceled or another writer stores the expected blob first. */
 async function receive(
   committer: Committer,
   source: AsyncIterable<Uint8Array>,

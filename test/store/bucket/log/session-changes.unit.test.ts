@@ -5,7 +5,7 @@ import { limits } from '../../../../src/base/limits.js';
 import { textKey } from '../../../../src/meta/keys.js';
 import { encodeNumber, lastChangeKey, sessionKey } from '../../../../src/store/bucket/format/commit-log-rows.js';
 import { endOfSession } from '../../../../src/store/bucket/log/heartbeat.js';
-import { OwnChanges } from '../../../../src/store/bucket/log/session-changes.js';
+import { SessionChanges } from '../../../../src/store/bucket/log/session-changes.js';
 import { seededRandom } from '../../../support/random.js';
 import { openMemoryKv } from '../../../support/retained.js';
 import { TurnClock } from '../../../support/turn-clock.js';
@@ -15,7 +15,7 @@ it('gives up all that waits for the metadata when the time of each is over', asy
   const txn = async () => {
     throw new CairnError('unavailable', 'the metadata does not answer');
   };
-  const changes = new OwnChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onOver() {} });
+  const changes = new SessionChanges({ kv: { txn }, clock, random: seededRandom(1), session: 'a', onOver() {} });
   const began = clock.monotonic();
   const outcomes = await Promise.all(Array.from({ length: 10 }, () => changes.make({ success: [] }).catch(errorCode)));
   expect(new Set(outcomes)).toEqual(new Set(['unavailable']));
@@ -31,7 +31,7 @@ it('changes nothing when others have ended the session', async () => {
   const onOver = () => {
     isOver = true;
   };
-  const changes = new OwnChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onOver });
+  const changes = new SessionChanges({ kv, clock: systemClock, random: seededRandom(1), session: 'a', onOver });
   const late = textKey('late');
   expect(await changes.make({ success: [put(textKey('early'))] })).toBe(true);
   await kv.txn({ success: endOfSession('a') });

@@ -80,7 +80,7 @@ describe('Packer', () => {
 
   it('puts notes side by side', async () => {
     const note = (key: BlobHash, bytes: Uint8Array): LogItem => ({
-      entry: { kind: 'note', hash: key, size: bytes.length, collectable: undefined },
+      entry: { kind: 'keyRecord', hash: key, size: bytes.length, collectable: undefined },
       record: noteRecord(key, bytes),
     });
     for (const [i, key] of randomHashes(limits.bucketPackObjectsCountMin).entries()) {
@@ -90,6 +90,6 @@ describe('Packer', () => {
     const findPack = () => [...nodes.objects].find(([name]) => /\/p\d/.test(name));
     await expect.poll(findPack).toBeDefined();
     const kinds = [...new Contents(...findPack()!).entries()].map(({ kind }) => kind);
-    expect(kinds.lastIndexOf('note')).toBe(limits.bucketPackObjectsCountMin - 1);
+    expect(kinds.lastIndexOf('keyRecord')).toBe(limits.bucketPackObjectsCountMin - 1);
   });
 });
