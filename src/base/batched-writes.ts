@@ -1,64 +1,66 @@
-// Gathers the small blobs that come in one turn of the event loop, and has them written together, which costs much less than one by
-// one. Each writer gets the answers for its own.
+// Coalesces the small writes of one event loop turn into one batch, which is much cheaper than writing them one by one.
+// Each caller gets the results for its own blobs.
 
 import type { NamedBlob, WriteResult } from './blob-store.js';
 import { nextTurn } from './clock.js';
 import { CairnError } from './errors.js';
 import { limits } from './limits.js';
 
-type Answer = WriteResult | CairnError;
+type BlobResult = WriteResult | CairnError;
 
-/** Returns an answer for each blob, in order. */
-type WriteTogether = (blobs: readonly NamedBlob[], signal: AbortSignal | undefined) => Promise<readonly Answer[]>;
+/** Returns one result per blob, in order. */
+type WriteBatch = (blobs: readonly NamedBlob[], signal: AbortSignal | undefined) => Promise<readonly BlobResult[]>;
 
 interface Writer {
   readonly count: number;
-  resolve(answers: Answer[]): void;
+  resolve(results: BlobResult[]): void;
   reject(error: unknown): void;
 }
 
-/** It fits into one message, unless a single writer has brought more. */
+/** A batch fits in one message, unless a single caller exceeds that limit. */
 interface Batch {
   readonly blobs: NamedBlob[];
   readonly writers: Writer[];
   bytes: number;
-  /** Writers who still want an answer. */
+  /** Callers that have not canceled. */
   waitingCount: number;
-  /** Undefined as long as nobody can change his mind. */
-  leaving: AbortController | undefined;
+  /** Aborts when every caller has canceled. Undefined if no caller can cancel. */
+  canceled: AbortController | undefined;
 }
 
 export class BatchedWrites {
-  readonly #write: WriteTogether;
+  readonly #write: WriteBatch;
   readonly #later: (send: () => void) => void;
-  /** What the next blobs are added to, as long as it has room. All batches together need no limit: the bytes are the writers'. */
+  /** The batch that accepts new blobs until it is full. The total needs no limit: the callers own the buffers. */
   #open: Batch | undefined;
 
-  /** `later` calls back at the end of this turn. */
-  constructor(write: WriteTogether, later = nextTurn) {
+  /** `later` must call back at the end of the current event loop turn. */
+  constructor(write: WriteBatch, later = nextTurn) {
     this.#write = write;
     this.#later = later;
   }
 
-  /** The digest must be right, and the bytes must not change until this resolves. */
+  /** The digest must be correct, and the bytes must not change until the promise resolves. */
   async write(blob: NamedBlob): Promise<WriteResult> {
-    const [answer] = await this.writeMany([blob]);
-    if (answer instanceof CairnError) throw answer;
-    return answer!;
+    const [result] = await this.writeMany([blob]);
+    if (result instanceof CairnError) throw result;
+    return result!;
   }
 
-  /** The same for several blobs, with an answer for each, in order. The signal counts when those of all others are raised, too. */
-  writeMany(blobs: readonly NamedBlob[], signal?: AbortSignal): Promise<Answer[]> {
+  /**
+   * Like `write`, with one result per blob, in order. The batch is canceled only once all its callers have canceled.
+   */
+  writeMany(blobs: readonly NamedBlob[], signal?: AbortSignal): Promise<BlobResult[]> {
     const bytes = blobs.reduce((sum, blob) => sum + blob.bytes.length, 0);
     const batch = this.#batchFor(blobs.length, bytes);
     batch.bytes += bytes;
     for (const blob of blobs) batch.blobs.push(blob);
     batch.waitingCount++;
     if (signal !== undefined) {
-      batch.leaving ??= new AbortController();
+      batch.canceled ??= new AbortController();
       signal.addEventListener('abort', () => {
         batch.waitingCount--;
-        if (batch.waitingCount === 0) batch.leaving?.abort(signal.reason);
+        if (batch.waitingCount === 0) batch.canceled?.abort(signal.reason);
       });
     }
     return new Promise((resolve, reject) => void batch.writers.push({ count: blobs.length, resolve, reject }));
@@ -71,7 +73,7 @@ export class BatchedWrites {
       open.blobs.length + count <= limits.batchItemsCountMax &&
       open.bytes + bytes <= limits.batchWriteBytesMax;
     if (hasSpace) return open;
-    const batch: Batch = { blobs: [], writers: [], bytes: 0, waitingCount: 0, leaving: undefined };
+    const batch: Batch = { blobs: [], writers: [], bytes: 0, waitingCount: 0, canceled: undefined };
     this.#open = batch;
     this.#later(() => this.#send(batch));
     return batch;
@@ -79,12 +81,12 @@ export class BatchedWrites {
 
   #send(batch: Batch): void {
     if (this.#open === batch) this.#open = undefined;
-    const { blobs, writers, leaving } = batch;
-    this.#write(blobs, leaving?.signal).then(
-      (answers) => {
+    const { blobs, writers, canceled } = batch;
+    this.#write(blobs, canceled?.signal).then(
+      (results) => {
         let start = 0;
         for (const { count, resolve } of writers) {
-          resolve(answers.slice(start, start + count));
+          resolve(results.slice(start, start + count));
           start += count;
         }
       },

@@ -1,5 +1,5 @@
-// A `BlobStore` that has the small parts of all uploads of one turn of the event loop written together. It is for a store that answers
-// them together, too: where one blob may have to wait for a server, the others would wait with it.
+// A `BlobStore` decorator that batches the small collectable blobs written in one event loop turn. Use it only over a
+// store that commits them together anyway: otherwise one blob that waits for a slow server would delay the rest.
 
 import { BatchedWrites } from './batched-writes.js';
 import type { BlobSource, BlobStore, WriteOptions, WriteResult } from './blob-store.js';
@@ -8,11 +8,11 @@ import { ForwardingStore } from './forwarding-store.js';
 import { limits } from './limits.js';
 
 export class BatchingStore extends ForwardingStore {
-  readonly #smallParts: BatchedWrites;
+  readonly #smallWrites: BatchedWrites;
 
   constructor(store: BlobStore) {
     super(store);
-    this.#smallParts = new BatchedWrites((blobs) => store.writeMany(blobs, { collectable: true }));
+    this.#smallWrites = new BatchedWrites((blobs) => store.writeMany(blobs, { collectable: true }));
   }
 
   override write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
@@ -21,6 +21,6 @@ export class BatchingStore extends ForwardingStore {
     const isKnown = isSmall && expect !== undefined && (expect.size ?? source.length) === source.length;
     if (!isKnown || !collectable || copiesMin !== undefined || signal !== undefined)
       return super.write(source, options);
-    return this.#smallParts.write({ digest: toDigest(expect.hash, source.length), bytes: source });
+    return this.#smallWrites.write({ digest: toDigest(expect.hash, source.length), bytes: source });
   }
 }

@@ -1,9 +1,9 @@
-// The bytes of an open blob, piece by piece.
+// Streams the bytes of an open blob.
 
 import type { BlobHandle } from './blob-store.js';
 import { limits } from './limits.js';
 
-/** Each piece is a buffer of its own. The caller closes the handle. */
+/** Each piece is a new buffer. The caller must close the handle. */
 export async function* blobPieces(handle: BlobHandle): AsyncGenerator<Uint8Array> {
   const { size } = handle.digest;
   for (let start = 0; start < size; start += limits.readBytesMax) {

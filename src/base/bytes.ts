@@ -1,15 +1,15 @@
-// Operations on bytes that run in browsers too.
+// Byte helpers that also run in browsers.
 
 import { limits } from './limits.js';
 
-/** The bytes of a file in a web page, or of any other `Blob` of the browser's, read slice by slice. */
+/** Reads a browser `File` or `Blob` slice by slice. */
 export async function* slicesOf(file: Blob): AsyncGenerator<Uint8Array> {
   for (let start = 0; start < file.size; start += limits.uploadChunkBytes) {
     yield new Uint8Array(await file.slice(start, start + limits.uploadChunkBytes).arrayBuffer());
   }
 }
 
-/** One array of all pieces. The only piece is returned as it is, without a copy. */
+/** Concatenates the pieces. A single piece is returned without copying. */
 export function concatBytes(pieces: readonly Uint8Array[]): Uint8Array {
   if (pieces.length === 1) return pieces[0]!;
   let length = 0;

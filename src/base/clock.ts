@@ -1,9 +1,11 @@
 // All code takes the time from this interface, so that tests and simulations can control it.
 
 export interface Clock {
-  /** Milliseconds since the Unix epoch. May jump; for display and for expiry that other machines must understand. */
+  /**
+   * Milliseconds since the Unix epoch. May jump. Use it for display, and for expiry times shared with other machines.
+   */
   now(): number;
-  /** Milliseconds that only ever grow, from an arbitrary start. For measuring. */
+  /** Monotonic milliseconds from an arbitrary origin. Use it to measure durations. */
   monotonic(): number;
   /**
    * Calls back once after the given time. Returns a function that cancels the call. The timer keeps the process alive only with
@@ -31,22 +33,22 @@ export function parseTime(text: string): number {
   return Date.parse(text);
 }
 
-/** A moment, for interfaces that want a `Date`. */
+/** Converts milliseconds since the Unix epoch to a `Date`. */
 export function dateAt(milliseconds: number): Date {
   return new Date(milliseconds);
 }
 
-/** The second that was written last: lists of what was stored together ask for the same one again and again. */
+/** Caches the last result, since listings often format the same second many times. */
 let written = { second: Number.NaN, text: '' };
 
-/** A time of day as people and JSON write it, to the second: `2026-01-05T10:00:00Z` (RFC 3339). */
+/** Formats a time as RFC 3339, to the second: `2026-01-05T10:00:00Z`. */
 export function formatTime(milliseconds: number): string {
   const second = Math.floor(milliseconds / 1000);
   if (second !== written.second) written = { second, text: `${new Date(milliseconds).toISOString().slice(0, 19)}Z` };
   return written.text;
 }
 
-/** Calls back after everything that is already due has run. Browsers have no `setImmediate`. */
+/** Runs the callback in the next event loop turn. Browsers have no `setImmediate`. */
 export const nextTurn: (callback: () => void) => void =
   typeof setImmediate === 'function' ? setImmediate : (callback) => setTimeout(callback, 0);
 

@@ -1,8 +1,8 @@
-// Small text files as editors save them: settings, certificates, credentials.
+// Decodes small text files as editors save them: settings, certificates, credentials.
 
 /**
- * Decodes UTF-8, or UTF-16 with a byte order mark, and drops the mark. Invalid bytes become U+FFFD, which is harmless in a comment;
- * a caller that takes free text from the file must refuse values that contain it.
+ * Decodes UTF-8, or UTF-16 with a byte order mark (BOM), and strips the BOM. Invalid bytes become U+FFFD. That is
+ * harmless in a comment, but a caller that takes free text from the file must reject values that contain it.
  */
 export function decodeText(bytes: Uint8Array): string {
   const [first, second] = bytes;

@@ -1,9 +1,10 @@
-// Why blobs are deleted of which several servers have copies. It decides what the copies' owners have to say about it.
+// Why blobs shared by several servers are being deleted. The cause decides on what grounds a server may veto the
+// delete.
 
 export type DeletionCause =
-  /** They are parts, and nothing needs them any more. */
+  /** Garbage collection: the blobs are collectable and unreachable. */
   | 'unneeded'
-  /** Somebody has asked for it. */
+  /** An explicit delete. */
   | 'ordered'
-  /** A cache is full. Blobs stay that were promised to, or used in so many seconds since. */
+  /** Cache eviction. Blobs that are leased, or were used within the last `unusedSeconds`, are retained. */
   | { readonly unusedSeconds: number };

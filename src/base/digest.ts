@@ -1,5 +1,5 @@
-// Names of blobs. A `BlobHash` is 32 bytes of BLAKE3; a `Digest` is that hash with the blob's size. Both are branded:
-// the only ways to get one are the functions here and `blake3/`, so a value of these types has been checked.
+// Blob identifiers. A `BlobHash` is a 32-byte BLAKE3 hash; a `Digest` adds the blob's size. Both types are branded:
+// only this file and `lib/blake3/` create them, so every value has been validated.
 
 import { CairnError } from './errors.js';
 
@@ -20,28 +20,28 @@ export const hashLength = 32;
 const textPrefix = 'blake3:';
 const hex64 = /^[0-9a-fA-F]{64}$/;
 
-/** Takes 32 bytes as a hash, without copying. `invalid_argument` for any other length. */
+/** Wraps 32 bytes as a hash, without copying. Throws `invalid_argument` for any other length. */
 export function toHash(bytes: Uint8Array): BlobHash {
   if (bytes.length !== hashLength) {
-    throw new CairnError('invalid_argument', `a BLAKE3 hash has ${hashLength} bytes, not ${bytes.length}`);
+    throw new CairnError('invalid_argument', `a BLAKE3 hash must be ${hashLength} bytes, not ${bytes.length}`);
   }
   return bytes as BlobHash;
 }
 
-/** `invalid_argument` when the size is no whole number from 0 to 2⁵³ − 1. */
+/** Throws `invalid_argument` unless the size is an integer from 0 to 2⁵³ − 1. */
 export function toDigest(hash: BlobHash, size: number | bigint): Digest {
   const length = Number(size);
   if (!Number.isSafeInteger(length) || length < 0) {
-    throw new CairnError('invalid_argument', `${size} is no blob size`);
+    throw new CairnError('invalid_argument', `invalid blob size: ${size}`);
   }
   return { hash, size: length } as Digest;
 }
 
-/** Reads `blake3:<64 hex>` or the 64 hex digits alone. */
+/** Parses `blake3:<64 hex>`, or the 64 hex digits alone. */
 export function parseHash(text: string): BlobHash {
   const hex = text.startsWith(textPrefix) ? text.slice(textPrefix.length) : text;
   if (!hex64.test(hex)) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(text)} is no digest: expected blake3:<64 hex digits>`);
+    throw new CairnError('invalid_argument', `invalid digest ${JSON.stringify(text)}: expected blake3:<64 hex digits>`);
   }
   const hash = new Uint8Array(hashLength);
   for (let i = 0; i < hashLength; i++) {
@@ -50,7 +50,7 @@ export function parseHash(text: string): BlobHash {
   return hash as BlobHash;
 }
 
-/** The value of a hexadecimal digit, in either case, by its character code. */
+/** Maps a character code to the value of that hex digit, in either case. */
 const valueOfDigit = Array.from({ length: 128 }, (_, code) => Number.parseInt(String.fromCharCode(code), 16));
 const codeOfDigit = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
 
@@ -59,7 +59,7 @@ export function isHashText(text: string): boolean {
   return text.startsWith(textPrefix) || hex64.test(text);
 }
 
-/** Two hex digits for each byte. One call makes those of a hash: added up, they would be a chain of 32 strings. */
+/** Encodes bytes as hex. Builds 32 bytes' worth per call, since concatenating byte by byte would create a rope. */
 export function toHex(bytes: Uint8Array): string {
   let hex = '';
   for (let start = 0; start < bytes.length; start += hashLength) {
@@ -79,10 +79,7 @@ export function hashHex(hash: BlobHash): string {
   return toHex(hash);
 }
 
-/**
- * The key of a hash in a Map or Set: one character for each byte. One
- * call makes it, because a loop would allocate a string for each byte.
- */
+/** Returns a Map or Set key for a hash, one character per byte. A single call avoids allocating a string per byte. */
 export function hashKey(h: BlobHash): string {
   // biome-ignore format: eight to a line
   return String.fromCharCode(
@@ -93,19 +90,19 @@ export function hashKey(h: BlobHash): string {
   );
 }
 
-/** The hash that has this key. */
+/** The inverse of `hashKey`. */
 export function hashOfKey(key: string): BlobHash {
   const hash = new Uint8Array(hashLength);
   for (let i = 0; i < hashLength; i++) hash[i] = key.charCodeAt(i);
   return hash as BlobHash;
 }
 
-/** The key of a digest in a Map or Set. */
+/** Returns a Map or Set key for a digest. */
 export function digestKey({ hash, size }: Digest): string {
   return hashKey(hash) + size;
 }
 
-/** `blake3:<64 hex>`, the form shown to people. */
+/** Returns `blake3:<64 hex>`, the form shown to users. */
 export function formatHash(hash: BlobHash): string {
   return textPrefix + hashHex(hash);
 }
@@ -115,7 +112,7 @@ export function hashesEqual(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** The digest of zero bytes. Every store has this blob, always. */
+/** The digest of the empty blob, which every store always has. */
 export const emptyDigest: Digest = toDigest(
   parseHash('af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262'),
   0,

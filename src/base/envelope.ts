@@ -1,33 +1,33 @@
-// The envelope of a message, the same in gRPC, gRPC-Web and Connect's streams: one byte of flags, four bytes of
-// length (big-endian), the message. The writer here encodes Protocol Buffers by hand into an envelope, for the few
-// messages that are so frequent that allocating an object for each field would cost more than the work they ask for.
+// The message envelope of gRPC, gRPC-Web and Connect streams: one flag byte, a four-byte big-endian length, then the
+// message. `EnvelopeWriter` encodes Protocol Buffers by hand, for the few hot messages where allocating an object per
+// field would cost more than handling the request.
 
 import { type Digest, hashLength } from './digest.js';
 
 export const envelopeHeadBytes = 5;
 
-/** Tags of fields that hold a length and bytes, and of those that hold a number. */
+/** Protobuf tags of fields 1 to 3, as length-delimited (`bytes`) and as varint (`number`). */
 export const tags = { bytes1: 0x0a, bytes2: 0x12, bytes3: 0x1a, number1: 0x08, number2: 0x10, number3: 0x18 } as const;
 
-/** Field 2 with the value true, which comes behind the list of field 1 where messages have both. */
+/** Field 2 encoded as `true`. It follows the repeated field 1 in messages that have both. */
 export const flag2 = Uint8Array.of(tags.number2, 1);
 
-/** Whether all that is left of a message from `at` on is that flag. */
+/** Whether the rest of the message, from `at`, is exactly `flag2`. */
 export function endsWithFlag(message: Uint8Array, at: number): boolean {
   return message[at] === flag2[0] && message[at + 1] === flag2[1] && at + flag2.length === message.length;
 }
 
-/** Bytes that a field of `bytes` bytes takes, with its tag and length. */
+/** Encoded size of a length-delimited field, including its tag and length. */
 export function fieldLength(bytes: number): number {
   return 1 + varintLength(bytes) + bytes;
 }
 
-/** Bytes that a field with this number takes, with its tag. */
+/** Encoded size of a varint field, including its tag. */
 export function numberLength(value: number): number {
   return 1 + varintLength(value);
 }
 
-/** Bytes of a `Digest` message, always below 128. A size of zero is left out, as encoders do. */
+/** Encoded size of a `Digest` message, always below 128. A size of zero is omitted, as in any proto3 encoder. */
 export function digestLength({ size }: Pick<Digest, 'size'>): number {
   return (size === 0 ? 0 : numberLength(size)) + fieldLength(hashLength);
 }
@@ -38,7 +38,7 @@ function varintLength(value: number): number {
   return length;
 }
 
-/** Writes the head at the start of `target`. */
+/** Writes the envelope header at the start of `target`. */
 export function writeEnvelopeHead(target: Uint8Array, length: number, flags = 0): void {
   target[0] = flags;
   for (let byte = 0; byte < 4; byte++) target[1 + byte] = length >>> (24 - 8 * byte);
@@ -51,7 +51,7 @@ export function envelopeOf(message: Uint8Array, flags = 0): Uint8Array<ArrayBuff
   return envelope;
 }
 
-/** Adds `flag2` to the message of an `EnvelopeWriter`, which has left room for it. The envelope without it must not be used any more. */
+/** Appends `flag2` in the space that `EnvelopeWriter` reserves for it. Invalidates the original envelope. */
 export function withFlag2(envelope: Uint8Array): Uint8Array {
   const flagged = new Uint8Array(envelope.buffer, envelope.byteOffset, envelope.length + flag2.length);
   flagged.set(flag2, envelope.length);
@@ -61,25 +61,23 @@ export function withFlag2(envelope: Uint8Array): Uint8Array {
 
 export class EnvelopeWriter {
   readonly envelope: Uint8Array;
-  /** Where the next byte goes. */
+  /** The write offset. */
   at = envelopeHeadBytes;
 
-  /**
-   * Makes room for a message of at most `bytesMax` bytes. Reuses the
-   * memory of an earlier envelope, `spare`, if it is large enough.
-   */
-  constructor(bytesMax: number, spare?: ArrayBuffer) {
+  /** Allocates for a message of at most `bytesMax` bytes, or uses the `reusable` buffer if it is large enough. */
+  constructor(bytesMax: number, reusable?: ArrayBuffer) {
     const length = envelopeHeadBytes + bytesMax + flag2.length;
-    this.envelope = spare !== undefined && spare.byteLength >= length ? new Uint8Array(spare) : new Uint8Array(length);
+    this.envelope =
+      reusable !== undefined && reusable.byteLength >= length ? new Uint8Array(reusable) : new Uint8Array(length);
   }
 
-  /** The envelope, up to the last byte written. */
+  /** Writes the header and returns the envelope, trimmed to its length. */
   finish(): Uint8Array {
     writeEnvelopeHead(this.envelope, this.at - envelopeHeadBytes);
     return this.envelope.subarray(0, this.at);
   }
 
-  /** Writes a tag and the number that follows it: the field's value, or the length of its bytes. */
+  /** Writes a tag and a varint: the field's value, or its length. */
   tag(tag: number, value: number): void {
     this.envelope[this.at++] = tag;
     let rest = value;

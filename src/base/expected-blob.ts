@@ -1,15 +1,15 @@
-// What a writer states about a blob whose bytes are still to come.
+// The hash and size that a writer declares before it sends a blob.
 
 import { type BlobHash, type Digest, hashesEqual, hashHex } from './digest.js';
 import { CairnError } from './errors.js';
 
-/** A `Digest` fits; the size is absent when it is unknown. */
+/** A `Digest` satisfies this type. The size is omitted if unknown. */
 export interface ExpectedBlob {
   readonly hash: BlobHash;
   readonly size?: number | undefined;
 }
 
-/** `digest_mismatch` unless the bytes are what the writer said they would be. `hashName` is the function of both hashes. */
+/** Throws `digest_mismatch` unless `actual` matches `expected`. `hashName` labels both hashes in the message. */
 export function checkExpected(
   expected: ExpectedBlob | undefined,
   actual: Digest,
@@ -22,7 +22,7 @@ export function checkExpected(
   if (!hashesEqual(expected.hash, actual.hash)) {
     throw new CairnError(
       'digest_mismatch',
-      `the bytes are ${hashName}:${hashHex(actual.hash)}, not ${hashName}:${hashHex(expected.hash)}`,
+      `content hashes to ${hashName}:${hashHex(actual.hash)}, expected ${hashName}:${hashHex(expected.hash)}`,
     );
   }
 }

@@ -1,5 +1,6 @@
-// The health model. Each part of a deployment reports the conditions that are not ok; a part without any is ok. Everything that
-// shows health (`cairn status`, /healthz, metrics, the web UI) derives from these conditions and judges nothing by itself.
+// The health model. Each component of a deployment reports the conditions that are not ok; a component with none is ok.
+// Every view of health (`cairn status`, /healthz, metrics, the web UI) derives from these conditions and adds no
+// judgment of its own.
 
 export const healthParts = [
   'server',
@@ -23,12 +24,12 @@ export type HealthState = (typeof healthStates)[number];
 
 export interface Condition {
   readonly part: HealthPart;
-  /** A stable name, for programs. docs/HEALTH.md lists all of them. */
+  /** A stable name for programs. docs/reference/conditions.md lists them all. */
   readonly code: string;
   readonly state: Exclude<HealthState, 'ok'>;
   /** The cause, as one clause. */
   readonly message: string;
-  /** What helps. Commands stand in backticks. */
+  /** The suggested remedy, with commands in backticks. */
   readonly advice: string;
   /** The node that the condition is about; undefined if it is about the whole deployment. */
   readonly node?: string | undefined;
@@ -37,11 +38,11 @@ export interface Condition {
 }
 
 export interface HealthReport {
-  /** The worst state of any part. */
+  /** The worst state of any component. */
   readonly state: HealthState;
-  /** Only the parts that this deployment has. */
+  /** The state of each component that this deployment has. */
   readonly parts: Readonly<Partial<Record<HealthPart, HealthState>>>;
-  /** The worst first. */
+  /** Sorted by state, worst first. */
   readonly conditions: readonly Condition[];
 }
 

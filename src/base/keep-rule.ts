@@ -1,18 +1,18 @@
-// Which versions of a name stay when old ones are let go by rule. A version stays if any part of the rule keeps it, and the
-// newest always does. The answer depends on the versions alone, and not on the time at which it is asked for. Removing some of
-// the versions that are to go changes nothing for the others, so that an interrupted removal can simply be done again.
+// Retention policy for pruning the versions of a name. A version is retained if any clause of the rule selects it; the
+// newest is always retained. The result depends only on the versions, not on the current time. Deleting some pruned
+// versions does not change the result for the others, so an interrupted prune can simply be rerun.
 
 import { dateAt } from './clock.js';
 import { CairnError } from './errors.js';
 import { limits } from './limits.js';
 
-/** Numbers of versions to keep; 0 is the same as undefined. Days, weeks and months without a version do not count. */
+/** How many versions to keep; 0 means the same as undefined. Days, weeks and months without a version do not count. */
 export interface KeepRule {
-  /** The newest ones. */
+  /** The most recent versions. */
   readonly last?: number | undefined;
-  /** The newest one of each day, in UTC. */
+  /** The newest version of each day, in UTC. */
   readonly daily?: number | undefined;
-  /** The newest one of each week, which begins on Monday. */
+  /** The newest version of each week. Weeks start on Monday. */
   readonly weekly?: number | undefined;
   readonly monthly?: number | undefined;
 }
@@ -24,8 +24,8 @@ export interface DatedVersion {
 }
 
 /**
- * The time of a new version. A clock that is slightly behind that of the previous version's writer does not reverse their order. A larger
- * difference means that one of the two readings is wrong, and a wrong one must not spread to later versions.
+ * Returns the timestamp for a new version. A clock slightly behind the previous writer's does not reverse their order.
+ * A larger skew means that one clock is wrong, and its error must not propagate to later versions.
  */
 export function nextVersionTime(now: number, previous = 0): number {
   return previous - now <= limits.clockSkewMillisecondsMax ? Math.max(now, previous) : now;
@@ -34,7 +34,7 @@ export function nextVersionTime(now: number, previous = 0): number {
 const dayMilliseconds = 24 * 3600 * 1000;
 const dayOf = (time: number) => Math.floor(time / dayMilliseconds);
 
-/** Versions with the same number are of the same period. */
+/** Maps a version to the number of its period. */
 const periodOf: Readonly<Record<keyof KeepRule, (time: number, index: number) => number>> = {
   last: (_, index) => index,
   daily: dayOf,
@@ -43,18 +43,18 @@ const periodOf: Readonly<Record<keyof KeepRule, (time: number, index: number) =>
   monthly: (time) => 12 * dateAt(time).getUTCFullYear() + dateAt(time).getUTCMonth(),
 };
 
-const parts = Object.keys(periodOf) as (keyof KeepRule)[];
+const clauses = Object.keys(periodOf) as (keyof KeepRule)[];
 
-/** Returns a function that takes the times of all versions one by one, the newest first, and says of each whether it stays. */
-export function keeping(rule: KeepRule): (storedAt: number) => boolean {
-  const periods = parts.map((part) => ({ of: periodOf[part], left: rule[part] ?? 0, seen: new Set<number>() }));
+/** Returns a stateful predicate. Call it with each version's time, newest first, to learn whether it is retained. */
+export function retentionFilter(rule: KeepRule): (storedAt: number) => boolean {
+  const periods = clauses.map((clause) => ({ of: periodOf[clause], left: rule[clause] ?? 0, seen: new Set<number>() }));
   let index = 0;
   return (storedAt) => {
     let isKept = index === 0;
     for (const period of periods) {
       const current = period.of(storedAt, index);
       if (period.left === 0 || period.seen.has(current)) continue;
-      // A version with a wrong time may lie between two of the same period.
+      // Periods go in a set because a version with a wrong timestamp may sit between two of the same period.
       period.seen.add(current);
       period.left -= 1;
       isKept = true;
@@ -65,8 +65,8 @@ export function keeping(rule: KeepRule): (storedAt: number) => boolean {
 }
 
 /**
- * The first versions that the rule lets go, as many as are removed together, of those older than `before`. One that is to come at the
- * time `next` counts already.
+ * Returns the next batch of versions to prune, among those numbered below `before`. If `next` is given, the rule also
+ * counts a version about to be added with that timestamp.
  */
 export async function unkept<Version extends DatedVersion>(
   newestFirst: AsyncIterable<Version>,
@@ -74,7 +74,7 @@ export async function unkept<Version extends DatedVersion>(
   before = Number.POSITIVE_INFINITY,
   next?: number,
 ): Promise<Version[]> {
-  const keeps = keeping(rule);
+  const keeps = retentionFilter(rule);
   if (next !== undefined) keeps(next);
   const found: Version[] = [];
   for await (const version of newestFirst) {
@@ -84,13 +84,13 @@ export async function unkept<Version extends DatedVersion>(
   return found;
 }
 
-/** Throws `invalid_argument` for a rule that keeps nothing, or something other than whole numbers. */
+/** Throws `invalid_argument` if the rule keeps nothing, or has a count that is not a non-negative integer. */
 export function checkKeepRule(rule: KeepRule): void {
-  const counts = parts.map((part) => rule[part] ?? 0);
+  const counts = clauses.map((clause) => rule[clause] ?? 0);
   if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) {
-    throw new CairnError('invalid_argument', 'versions to keep are counted in whole numbers');
+    throw new CairnError('invalid_argument', 'the number of versions to keep must be a non-negative integer');
   }
   if (counts.some((count) => count > 0)) return;
-  const message = 'nothing was removed: say how many versions to keep, of the last, or one a day, week or month';
+  const message = 'nothing was removed: specify how many versions to keep (last, daily, weekly or monthly)';
   throw new CairnError('invalid_argument', message);
 }

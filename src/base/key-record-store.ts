@@ -1,62 +1,62 @@
-// Few bytes under keys of 32 bytes, kept beside the blobs and as durable as these. A note can be replaced: the last one written
-// under a key counts. Keys are hashes, so that they spread, and of another function than the names of blobs.
+// Key records: small mutable values under 32-byte keys, stored alongside the blobs and just as durable. The last write
+// to a key wins. Keys are hashes, so they are evenly distributed, but from a different function than blob hashes.
 
 import type { BlobHash, Digest } from './digest.js';
 
 export interface KeyRecord {
   readonly key: BlobHash;
-  /** At most `keyRecordBytesMax`. They must not change until the note is written. */
+  /** At most `keyRecordBytesMax`. Must not change until the write completes. */
   readonly bytes: Uint8Array;
 }
 
 export interface KeyRecordStore {
-  /** What was last written under each key, in order; undefined where there is nothing, or it is damaged. */
+  /** Returns the latest value of each key, in order; undefined if it is absent or damaged. */
   read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
-  /** Resolves when all are durable, and visible to every later call. */
+  /** Resolves when all records are durable and visible to later calls. */
   write(keyRecords: readonly KeyRecord[]): Promise<void>;
-  /** The same for notes that are never replaced by others: those that are there already need not be written again. */
+  /** Like `write`, for records whose value never changes: existing ones may be skipped. */
   keep(keyRecords: readonly KeyRecord[]): Promise<void>;
-  /** Resolves when somebody next writes under this key, or the signal is raised. */
+  /** Resolves on the next write to this key, or when the signal aborts. */
   written(key: BlobHash, signal: AbortSignal): Promise<void>;
 }
 
 export interface ListedKeyRecord {
   readonly key: BlobHash;
-  /** Undefined if it is damaged. */
+  /** Undefined if the record is damaged. */
   readonly bytes: Uint8Array | undefined;
 }
 
-/** A note as it was at some moment. */
+/** A key record with the version at which it was read. */
 export interface FoundKeyRecord extends ListedKeyRecord {
-  /** Another one after each write, and also after some other events. */
+  /** An opaque token that changes on every write. It may also change without one. */
   readonly version: string;
 }
 
-/** What can be done where all notes are at hand. */
+/** A store that has all of its key records at hand, and so can count and list them. */
 export interface ListableKeyRecords extends KeyRecordStore {
   readonly count: number;
-  /** In order of keys, from behind `after`; fewer than `limit` mean the end. */
+  /** Lists the keys greater than `after`, in order. Fewer than `limit` results mean the end. */
   list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
-  /** Called in the moment in which a note becomes visible, with its key and how long it is. */
-  onWritten: (note: Digest) => void;
+  /** Called synchronously when a record becomes visible, with its key and length. */
+  onWritten: (record: Digest) => void;
 }
 
-/** All that can be done where the notes are kept. */
+/** The full interface of the store that physically holds the records. */
 export interface LocalKeyRecordStore extends ListableKeyRecords {
-  /** Where there is a note already, `replaces` says whether the new one takes its place. */
-  write(keyRecords: readonly KeyRecord[], replaces?: (known: Uint8Array, note: KeyRecord) => boolean): Promise<void>;
-  /** Need not look further than `end`, and may return fewer for that reason. */
+  /** If a key already has a record, `replaces` decides whether to overwrite it. */
+  write(keyRecords: readonly KeyRecord[], replaces?: (known: Uint8Array, record: KeyRecord) => boolean): Promise<void>;
+  /** May stop at `end`, and then returns fewer than `limit` records. */
   list(after: BlobHash | undefined, limit: number, end?: BlobHash): Promise<FoundKeyRecord[]>;
-  /** Returns for each key, in order, whether there was a note. */
+  /** Returns whether each key had a record, in order. */
   delete(keys: readonly BlobHash[]): Promise<boolean[]>;
   /**
-   * Deletes those of the notes that are as they were found, and returns how many. Asks `isHeld` about each when nobody can
-   * find it any more: then it may still stay.
+   * Deletes the records whose version is unchanged, and returns how many. Calls `isHeld` for each record once it is
+   * hidden from readers; a held record is retained.
    */
   drop(keyRecords: readonly FoundKeyRecord[], isHeld: (key: BlobHash) => boolean): Promise<number>;
 }
 
-/** Writes those of the notes whose keys have none. */
+/** Writes only the records whose keys are absent. */
 export async function writeMissing(
   store: Pick<KeyRecordStore, 'read' | 'write'>,
   keyRecords: readonly KeyRecord[],

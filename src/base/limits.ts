@@ -1,5 +1,5 @@
-// Every limit in one place, grouped by subject. A queue, buffer, batch, retry or message without a
-// limit here is a defect. Names end in what is counted: `BytesMax`, `CountMax`, `MillisecondsMax`.
+// All limits, grouped by subject. Every queue, buffer, batch, retry and message must have a limit here. Names end in
+// their unit: `BytesMax`, `CountMax`, `MillisecondsMax`. A `{ first, most }` pair is a range for exponential backoff.
 
 import { accountsLimits } from './limits/accounts.js';
 import { backupLimits } from './limits/backup.js';
@@ -13,14 +13,14 @@ import { connectionsLimits } from './limits/connections.js';
 import { diskLimits } from './limits/disk.js';
 import { filesLimits } from './limits/files.js';
 import { gatewayLimits } from './limits/gateway.js';
-import { retainLimits } from './limits/gc.js';
+import { gcLimits } from './limits/gc.js';
 import { healthLimits } from './limits/health.js';
 import { httpLimits } from './limits/http.js';
 import { http2Limits } from './limits/http2.js';
 import { lmofLimits } from './limits/lmof.js';
 import { memoryLimits } from './limits/memory.js';
 import { metadataLimits } from './limits/metadata.js';
-import { objectsLimits } from './limits/object-store.js';
+import { objectStoreLimits } from './limits/object-store.js';
 import { raftLimits } from './limits/raft.js';
 import { replicationLimits } from './limits/replication.js';
 import { rpcLimits } from './limits/rpc.js';
@@ -49,10 +49,10 @@ export const limits = {
   ...lmofLimits,
   ...memoryLimits,
   ...metadataLimits,
-  ...objectsLimits,
+  ...objectStoreLimits,
   ...raftLimits,
   ...replicationLimits,
-  ...retainLimits,
+  ...gcLimits,
   ...rpcLimits,
   ...scrubLimits,
   ...storeLimits,

@@ -1,4 +1,4 @@
-// The part of a logger that the outward faces use; pino fits.
+// The subset of a logger that protocol handlers use. A pino logger satisfies it.
 
 export interface Logger {
   error(fields: object, message: string): void;

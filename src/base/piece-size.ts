@@ -1,6 +1,6 @@
-// How much of a blob or a file is read at once for one reader. Pieces start small and double as the reader takes them, as
-// far as the budget grants it: a slow reader makes the server hold little. The first steps may use only a part of the
-// budget. The last steps may use all of it, and are for readers that have taken more than all buffers on the way can hold.
+// The adaptive read size of one download. Pieces start small and double as the reader consumes them, budget permitting,
+// so a slow reader pins little memory. Early growth may use only a share of the budget. The largest sizes may use all
+// of it, and are for readers that have consumed more than the buffers on the path can hold.
 
 import type { ByteBudget } from './async/byte-budget.js';
 import { limits } from './limits.js';
@@ -9,7 +9,7 @@ export class PieceSize {
   readonly #budget: ByteBudget;
   #bytes: number = limits.firstReadBytes;
   #grantedBytes = 0;
-  /** Bytes that the reader has taken since `shrink`. */
+  /** Bytes consumed since the last `shrink`. */
   #takenBytes = 0;
 
   constructor(budget: ByteBudget) {
@@ -21,12 +21,12 @@ export class PieceSize {
     return this.#bytes;
   }
 
-  /** To be called when the reader takes a piece, with its length. */
+  /** Call when the reader consumes a piece, with its length. */
   taken(bytes: number): void {
     this.#takenBytes += bytes;
   }
 
-  /** To be called once for each piece that is not the last. */
+  /** Call once for each piece but the last. */
   grow(): void {
     const proven = this.#takenBytes >= limits.provenReaderBytes;
     const grown = Math.min(2 * this.#bytes, proven ? limits.readBytesMax : limits.unprovenReadBytesMax);
@@ -37,7 +37,9 @@ export class PieceSize {
     this.#bytes = grown;
   }
 
-  /** Starts small again after the reader has stopped. The piece that the reader still has stays charged to the budget. */
+  /**
+   * Resets the size after the reader has stalled. The piece that the reader still holds stays charged to the budget.
+   */
   shrink(): void {
     const heldBytes = Math.min(this.#grantedBytes, this.#bytes - limits.firstReadBytes);
     this.#budget.give(this.#grantedBytes - heldBytes);
@@ -46,7 +48,7 @@ export class PieceSize {
     this.#takenBytes = 0;
   }
 
-  /** To be called when the reader holds no piece any more. */
+  /** Call when the reader no longer holds any piece. */
   giveBack(): void {
     this.#budget.give(this.#grantedBytes);
     this.#grantedBytes = 0;

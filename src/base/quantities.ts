@@ -1,4 +1,4 @@
-// Quantities as people read them.
+// Formats quantities for display.
 
 const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
@@ -9,7 +9,7 @@ export function formatBytes(bytes: number): string {
   return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }
 
-/** A number with what it counts. */
+/** Formats a number with its noun in the singular or plural. */
 export function count(number: number, one: string, many: string): string {
   return `${number} ${number === 1 ? one : many}`;
 }

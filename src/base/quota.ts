@@ -1,20 +1,22 @@
-// What a store asks whoever bounds the space that it takes up.
+// The interface through which a store with a size limit consults its evictor.
 
 import type { BlobHash } from './digest.js';
 
 export interface Quota {
-  /** What the store may take up, all in all. */
+  /** The store's size limit. */
   readonly bytesMax: number;
-  /** Called before somebody is told that a blob is there, in the same step as the look at it: from now on it stays for a while. */
+  /**
+   * Protects a blob from eviction for a while. Call it synchronously with the lookup that reports the blob as present.
+   */
   want(hash: BlobHash): void;
-  /** Whether a blob has to stay. Asked when nobody can find it any more, so that nobody can begin to want it. */
+  /** Whether a blob must be retained. Called once the blob is hidden from lookups, so it cannot race with `want`. */
   isWanted(hash: BlobHash): boolean;
-  /** Undefined when there is room for so many bytes; otherwise resolves when room was made, or none can be. */
+  /** Returns undefined if `bytes` fit. Otherwise resolves when eviction has freed space, or cannot free any. */
   makeSpace(bytes: number): Promise<void> | undefined;
-  /** Sets so many bytes aside for a blob that is about to be stored. `no_space` when there is no room for them. */
+  /** Reserves space for a blob that is about to be written. Throws `no_space` if it does not fit. */
   take(bytes: number): void;
-  /** The blob is stored, and so counted, or it is not. */
+  /** Releases a reservation after the write has succeeded or failed. */
   settle(bytes: number): void;
-  /** Dead records take up room that others need. */
+  /** Whether dead records occupy space that is needed, so that compaction is urgent. */
   readonly isCrowded: boolean;
 }

@@ -5,7 +5,7 @@ export interface Random {
   bytes(count: number): Uint8Array;
 }
 
-/** Asking the system costs the same for a few bytes and for many, so small requests are met from a supply. Each byte leaves it once. */
+/** Buffered random bytes, each handed out once. A call to the system costs about the same for few bytes as for many. */
 let supply = new Uint8Array(0);
 const supplyBytes = 4096;
 
@@ -20,7 +20,7 @@ export const systemRandom: Random = {
   },
 };
 
-/** A unique name: 32 hex digits. */
+/** Returns a random identifier of 32 hex digits. */
 export function uniqueName(random: Random): string {
   return Array.from(random.bytes(16), (byte) => byte.toString(16).padStart(2, '0')).join('');
 }

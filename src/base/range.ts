@@ -1,4 +1,4 @@
-// Ranges of bytes inside a blob. A range that reaches beyond the blob is refused.
+// Byte ranges within a blob. A range that extends past the end is rejected, not clamped.
 
 import { CairnError } from './errors.js';
 
@@ -11,17 +11,17 @@ export interface ByteRange {
 const uint64End = 1n << 64n;
 
 /**
- * Resolves a start and an optional length against a blob's size. An absent length reaches to the end; `start === size`
- * and a length of 0 give an empty range. `out_of_range` when any part lies outside the blob.
+ * Resolves a start and an optional length against a blob's size. Without a length, the range extends to the end. `start
+ * === size` and a length of 0 give an empty range. Throws `out_of_range` if any byte is outside the blob.
  */
 export function resolveRange(size: number, start: number | bigint, length: number | bigint | undefined): ByteRange {
   const first = BigInt(start);
   const count = length === undefined ? BigInt(size) - first : BigInt(length);
   if (first < 0n || first > BigInt(size)) {
-    throw new CairnError('out_of_range', `start ${first} lies outside the blob of ${size} bytes`);
+    throw new CairnError('out_of_range', `start ${first} is outside the blob of ${size} bytes`);
   }
   if (count < 0n || first + count >= uint64End || first + count > BigInt(size)) {
-    throw new CairnError('out_of_range', `${count} bytes from ${first} end outside the blob of ${size} bytes`);
+    throw new CairnError('out_of_range', `${count} bytes from offset ${first} extend outside the blob of ${size} bytes`);
   }
   return { start: Number(first), end: Number(first + count) };
 }

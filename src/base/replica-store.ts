@@ -5,8 +5,8 @@ import type { BlobHash } from './digest.js';
 
 export interface ReplicaStatOptions extends StatOptions {
   /**
-   * The calling node will tell a client that the blobs exist. The replica hides blobs that are prepared for deletion, and
-   * a cache grants a lease on the others.
+   * The calling node will report the blobs to a client as present. The replica hides blobs that are prepared for
+   * deletion, and a cache grants a lease on the others.
    */
   readonly reliedOn?: true | undefined;
 }

@@ -1,28 +1,28 @@
-// Bytes that many requests add to before they become blobs, and that survive restarts. Each such run of bytes
-// has a name. They carry no checksums: a caller that reads them after a restart must know what they should be.
+// Staging files: named, append-only byte sequences that collect the data of many requests before it becomes blobs. They
+// survive restarts but have no checksums, so a caller that reads one after a restart must verify it.
 
 import type { ByteRange } from './range.js';
 
 export interface Staging {
-  /** Bytes so far. */
+  /** Bytes appended so far. */
   readonly size: number;
-  /** The bytes are durable after `sync`. One call at a time. */
+  /** The bytes are durable only after `sync`. Calls must not overlap. */
   append(bytes: Uint8Array): Promise<void>;
   /** Resolves when all bytes, and the name, are durable. */
   sync(): Promise<void>;
-  /** A range inside `size`. */
+  /** The range must be within `size`. */
   read(range: ByteRange): Promise<Uint8Array>;
-  /** May be called again. */
+  /** Idempotent. */
   close(): Promise<void>;
 }
 
 export interface StagingArea {
   /**
-   * Opens the first `size` bytes under a name and cuts off any that follow. The name need not
-   * exist if `size` is 0. Undefined when there are fewer bytes. The name must not be open already.
+   * Opens a staging file and truncates it to `size`, or returns undefined if it is shorter. It need not exist if `size`
+   * is 0, and must not be open already.
    */
   open(name: string, size: number): Promise<Staging | undefined>;
-  /** In no order. */
+  /** In no particular order. */
   names(): Promise<string[]>;
   /** An absent name is not an error. */
   remove(name: string): Promise<void>;

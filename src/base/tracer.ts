@@ -1,32 +1,32 @@
-// How code tells what a call waits for, without knowing whether anybody wants to hear it. Where traces are wanted, `trace/` listens.
+// The tracing interface. Code reports what a call waits for, whether or not tracing is on; `lib/trace/` implements it.
 
 export interface Tracer {
   /**
-   * From now on the call under way waits for this, at another server if one is named. Undefined where no call is under way: nobody
-   * waits for work in the background.
+   * Starts a child span of the current call. `server` names the remote side, if any. Returns undefined outside a call:
+   * background work is not traced.
    */
   begin(name: string, server?: string): Span | undefined;
 }
 
 export interface Span {
-  /** To be sent with the request to the other server, whose own spans then stand below this one. */
+  /** Trace context headers for the outgoing request, which make the remote spans children of this one. */
   readonly headers: Readonly<Record<string, string>>;
-  /** With the error, if it has failed. Only the first call counts. */
+  /** Ends the span, with the error if it failed. Later calls are ignored. */
   end(error?: unknown): void;
 }
 
-/** The same function, which tells of each of its calls. */
-export function traced<Question extends unknown[], Answer>(
+/** Wraps a function so that each call is recorded as a span. */
+export function traced<Args extends unknown[], Result>(
   tracer: Tracer,
   name: string,
-  ask: (...question: Question) => Promise<Answer>,
-): (...question: Question) => Promise<Answer> {
-  return async (...question) => {
+  call: (...args: Args) => Promise<Result>,
+): (...args: Args) => Promise<Result> {
+  return async (...args) => {
     const span = tracer.begin(name);
     try {
-      const answer = await ask(...question);
+      const result = await call(...args);
       span?.end();
-      return answer;
+      return result;
     } catch (error) {
       span?.end(error);
       throw error;

@@ -6,13 +6,13 @@ interface WasmFunction {
   /** Parameters and result are i32. */
   readonly parameterCount: number;
   readonly resultCount: 0 | 1;
-  /** Of 64 KiB each. */
+  /** Memory size, in pages of 64 KiB. */
   readonly pageCount: number;
   /** Locals and instructions. */
   readonly body: readonly number[];
 }
 
-/** The parts of WebAssembly that are used here: Node's types lack them. */
+/** The subset of the WebAssembly API used here, which Node's types lack. */
 interface WasmApi {
   readonly Module: new (code: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: unknown };
@@ -21,21 +21,21 @@ interface WasmApi {
 
 const wasm = (globalThis as { readonly WebAssembly?: WasmApi }).WebAssembly;
 
-export const wasmIsThere = wasm !== undefined;
+export const hasWasm = wasm !== undefined;
 
 export interface WasmInstance<Function> {
   readonly f: Function;
   readonly m: { readonly buffer: ArrayBuffer };
 }
 
-/** For short code: many browsers refuse to compile more than 4 KiB synchronously. */
+/** For small modules only: many browsers refuse to compile more than 4 KiB synchronously. */
 export function instantiateNow<Function>(wanted: WasmFunction): WasmInstance<Function> {
-  assert(wasm !== undefined, 'who asks for WebAssembly has it');
+  assert(wasm !== undefined, 'WebAssembly is available');
   return new wasm.Instance(new wasm.Module(assembled(wanted))).exports as WasmInstance<Function>;
 }
 
 export async function instantiate<Function>(wanted: WasmFunction): Promise<WasmInstance<Function>> {
-  assert(wasm !== undefined, 'who asks for WebAssembly has it');
+  assert(wasm !== undefined, 'WebAssembly is available');
   return (await wasm.instantiate(assembled(wanted))).instance.exports as WasmInstance<Function>;
 }
 
@@ -66,7 +66,7 @@ function lengthed(bytes: readonly number[]): number[] {
   return [...unsignedLeb(bytes.length), ...bytes];
 }
 
-/** A number below 2³² in LEB128, WebAssembly's encoding of integers. */
+/** Encodes a number below 2³² as LEB128, WebAssembly's integer encoding. */
 export function unsignedLeb(value: number): number[] {
   return value < 128 ? [value] : [(value & 127) | 128, ...unsignedLeb(value >>> 7)];
 }

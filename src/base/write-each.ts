@@ -3,7 +3,7 @@
 import type { BlobStore, NamedBlob, WriteManyOptions, WriteResult } from './blob-store.js';
 import { CairnError } from './errors.js';
 
-/** Starts all writes at once. An error that is not a `CairnError` is thrown after all writes have ended. */
+/** Runs all writes concurrently. An error that is not a `CairnError` is thrown once all of them have settled. */
 export async function writeEach(
   store: Pick<BlobStore, 'write'>,
   blobs: readonly NamedBlob[],

@@ -21,8 +21,8 @@ it('gives each writer the answers for its own blobs, of which a message has room
   const writing = [[1, 2], [3], [4]].map((sizes) => writes.writeMany(sizes.map(blobOf)));
   const alone = writes.write(large);
   const refused = writes.write(blobOf(3));
-  const sizesOf = (answers: readonly (WriteResult | CairnError)[]) =>
-    answers.map((answer) => (answer instanceof CairnError ? answer.code : answer.digest.size));
+  const sizesOf = (results: readonly (WriteResult | CairnError)[]) =>
+    results.map((result) => (result instanceof CairnError ? result.code : result.digest.size));
   expect((await Promise.all(writing)).map(sizesOf)).toEqual([[1, 2], ['no_space'], [4]]);
   expect(await alone).toEqual(resultOf(large));
   await expect(refused).rejects.toBe(refusal);

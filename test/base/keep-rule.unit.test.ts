@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../src/base/clock.js';
-import { checkKeepRule, type KeepRule, keeping, nextVersionTime, unkept } from '../../src/base/keep-rule.js';
+import { checkKeepRule, type KeepRule, nextVersionTime, retentionFilter, unkept } from '../../src/base/keep-rule.js';
 import { limits } from '../../src/base/limits.js';
 import { itRandom } from '../support/it-random.js';
 import type { SeededRandom } from '../support/random.js';
@@ -49,16 +49,16 @@ const randomRule = (random: SeededRandom): KeepRule => ({
 itRandom('keeps the newest of each period, and the same when some of the others are gone', 100, (random) => {
   const times = randomTimes(random);
   const rule = randomRule(random);
-  const kept = times.filter(keeping(rule));
+  const kept = times.filter(retentionFilter(rule));
   const wanted = keptOf(times, rule);
   expect(kept).toEqual(times.filter((time) => wanted.has(time)));
   const left = times.filter((time) => kept.includes(time) || random.chance(0.5));
-  expect(left.filter(keeping(rule))).toEqual(kept);
+  expect(left.filter(retentionFilter(rule))).toEqual(kept);
 });
 
 it('takes the time before 1970 as well as any other', () => {
   const times = ['1970-01-01T01:00:00Z', '1969-12-31T23:00:00Z', '1969-12-29T00:00:00Z', '1969-12-28T23:00:00Z'];
-  const kept = (rule: KeepRule) => times.filter((_, i) => times.map(parseTime).map(keeping(rule))[i]);
+  const kept = (rule: KeepRule) => times.filter((_, i) => times.map(parseTime).map(retentionFilter(rule))[i]);
   expect(kept({ daily: 9 })).toEqual(times);
   expect(kept({ weekly: 9 })).toEqual([times[0], times[3]]);
   expect(kept({ monthly: 9 })).toEqual([times[0], times[1]]);
@@ -92,7 +92,7 @@ it.each([400, -400])('loses one version at most to a clock that was off by %i da
     const now = (1000 + Math.floor(at / 3) + (at === 7 ? offset : 0)) * day + (at % 3) * hour;
     times.unshift(nextVersionTime(now, times[0]));
   }
-  const days = times.filter(keeping({ daily: 6 })).map((time) => Math.floor(time / day) - 1000);
+  const days = times.filter(retentionFilter({ daily: 6 })).map((time) => Math.floor(time / day) - 1000);
   expect(days).toEqual([4, 3, 2, 2 + offset, 1, 0]);
 });
 

@@ -1,4 +1,4 @@
-// Waits for several tasks whose shared resources must not be reused before all of them have ended.
+// Waits for tasks that share resources, which must not be reused until every task has ended.
 
 /** Like `Promise.all`, but rejects only after every task has settled. */
 export async function allDone<T extends readonly unknown[]>(

@@ -1,4 +1,4 @@
-// How long to wait before something that failed is tried again.
+// Exponential backoff with jitter.
 
 import { type Random, systemRandom } from '../random.js';
 
@@ -8,8 +8,8 @@ export interface BackoffRange {
 }
 
 /**
- * Milliseconds to wait after a failure; `failures` counts the earlier ones. The wait doubles each time, up to
- * `most`, and is drawn from its upper half, so that clients which lost a server together do not return together.
+ * Returns the milliseconds to wait after a failure; `failures` counts the earlier ones. The delay doubles up to `most`.
+ * Jitter picks from its upper half, so that clients that lost a server together do not reconnect together.
  */
 export function backoff(failures: number, { first, most }: BackoffRange, random: Random = systemRandom): number {
   const longest = Math.min(most, first * 2 ** Math.min(failures, 30));

@@ -1,6 +1,6 @@
-// Limits the bytes that the whole process holds beyond its minimum: buffers that grow, windows that widen. Every
-// user has a minimum that needs no grant, takes more from the budget, and gives it back. A refused user goes on
-// with its minimum and asks again with its next piece. Nobody waits for a grant, so no user can block another.
+// A process-wide memory budget for growing buffers and flow-control windows. Each user has a minimum that needs no
+// grant, and takes anything above it from the budget. If refused, it continues with what it has and tries again on its
+// next piece. No user waits for a grant, so none can block another.
 
 import { assert } from '../errors.js';
 
@@ -10,8 +10,8 @@ export class ByteBudget {
   readonly #share: Int32Array;
 
   /**
-   * `taken` holds the bytes taken. Threads that share it share one budget, which must be below 2 GiB. `share` counts the bytes that this
-   * thread has taken, for `reclaimShare`.
+   * `taken` counts the granted bytes. Threads that share the array share one budget, which must be below 2 GiB. `share`
+   * counts this thread's bytes, for `reclaimShare`.
    */
   constructor(bytesMax: number, taken: Int32Array = new Int32Array(1), share: Int32Array = new Int32Array(1)) {
     this.#bytesMax = bytesMax;
@@ -23,9 +23,7 @@ export class ByteBudget {
     return Atomics.load(this.#taken, 0);
   }
 
-  /**
-   * Takes all the bytes or none, and returns whether they were granted. Refuses if more than `totalBytesMax` would then be taken.
-   */
+  /** Takes all the bytes or none, and returns whether they were granted. The total may not exceed `totalBytesMax`. */
   take(bytes: number, totalBytesMax: number = this.#bytesMax): boolean {
     const before = Atomics.add(this.#taken, 0, bytes);
     const isGranted = before + bytes <= Math.min(totalBytesMax, this.#bytesMax);
@@ -37,11 +35,11 @@ export class ByteBudget {
   give(bytes: number): void {
     this.#share[0]! -= bytes;
     const before = Atomics.sub(this.#taken, 0, bytes);
-    assert(before >= bytes, 'nobody gives back more than was taken');
+    assert(before >= bytes, 'no more bytes are returned than were taken');
   }
 }
 
-/** Gives back to the budget what a thread held when it died. */
+/** Returns a dead thread's bytes to the budget. */
 export function reclaimShare(taken: Int32Array, share: Int32Array): void {
   Atomics.sub(taken, 0, Atomics.exchange(share, 0, 0));
 }

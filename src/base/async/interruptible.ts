@@ -1,5 +1,5 @@
-// Reads an async source in such a way that a signal, or a call of `interrupt`, ends the wait for its
-// next piece. A source that never answers then blocks nobody: it is told to return, and not waited for.
+// Reads an async source so that a signal or `interrupt` can end the wait for the next piece. A source that hangs cannot
+// block the reader: its `return` is called but not awaited.
 
 import { nextTurn } from '../clock.js';
 import { CairnError } from '../errors.js';
@@ -19,7 +19,7 @@ export class Interruptible {
     this.#wake?.(reason);
   }
 
-  /** Undefined at the end of the source. */
+  /** Resolves with undefined at the end of the source. */
   next(): Promise<Uint8Array | undefined> {
     if (this.#interrupted !== undefined) return Promise.reject(this.#interrupted.reason);
     return new Promise((resolve, reject) => {
@@ -28,7 +28,7 @@ export class Interruptible {
     });
   }
 
-  /** Tells the source that it will not be read further. Never waits for it, never fails. */
+  /** Closes the source without waiting for it. Never throws. */
   abandon(): void {
     this.#wake = undefined;
     try {
@@ -49,7 +49,9 @@ export async function yieldTurn(signal?: AbortSignal): Promise<void> {
   refuseWhenCanceled(signal);
 }
 
-/** Waits for work that others may wait for, too. Fails with `canceled` when the signal is raised; the work goes on. */
+/**
+ * Waits for work that may be shared with other callers. Throws `canceled` when the signal aborts; the work continues.
+ */
 export async function unlessCanceled<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   let cancel = () => {};
@@ -65,7 +67,7 @@ export async function unlessCanceled<T>(work: Promise<T>, signal: AbortSignal | 
   }
 }
 
-/** Yields the source's pieces. Fails with `canceled` as soon as the signal is raised, even if the source never answers again. */
+/** Yields the source's pieces. Throws `canceled` as soon as the signal aborts, even if the source hangs. */
 export async function* interruptible(
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,

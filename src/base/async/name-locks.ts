@@ -1,7 +1,7 @@
-// Runs the work for each name one after the other, in the order of the calls. Work for different names runs at the same time.
+// A mutex per name. Tasks with the same name run one at a time, in call order; different names run concurrently.
 
 export class NameLocks {
-  /** For each name, the work that was asked for last. */
+  /** The most recently queued task for each name. */
   readonly #last = new Map<string, Promise<unknown>>();
 
   async hold<T>(name: string, work: () => Promise<T>): Promise<T> {

@@ -1,10 +1,10 @@
-// Waits for something that others bring about.
+// Waits for a condition, with a timeout.
 
 import { type Clock, sleep } from '../clock.js';
 
 /**
- * Resolves with true as soon as the condition holds, or with false after the given time. The condition is looked at now and after
- * every change; `onChange` returns a function that stops its calls.
+ * Resolves with true as soon as the condition holds, or with false after the timeout. The condition is checked
+ * immediately and after every change. `onChange` must return a function that unsubscribes.
  */
 export async function untilTrue(
   isTrue: () => boolean,

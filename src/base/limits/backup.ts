@@ -1,29 +1,32 @@
-// Backups, and what is restored from them.
+// Limits of backup and restore.
 
 const mib = 1024 * 1024;
 
 export const backupLimits = {
-  /** Rows of the metadata that are stored as one blob: so many on average, and no more bytes than this, but for a single row. */
+  /** A page of metadata rows, stored as one blob: average row count, and maximum size unless it is a single row. */
   backupPageRowsCount: 128,
   backupPageBytesMax: mib,
-  /** Blobs that are copied together have at most `batchReadBytesMax`, and are so many. So many copies are made at once. */
+  /** Blobs per copy batch (also bounded by `batchReadBytesMax`), and concurrent copies. */
   backupBatchCountMax: 1024,
   backupCopiesConcurrencyMax: 4,
-  /** Names in one message about what is damaged or left out. */
+  /** Names listed in one message about damaged or skipped items. */
   backupNamedCountMax: 10,
   /** Rows in one transaction that restores a single item. */
   restoredRowsCountMax: 16,
-  /** Each backup to a directory reads about so much of it again, and more where so many backups would not read all of it. */
+  /**
+   * Each backup to a directory re-verifies about this many bytes of the repository, or more if that is needed to cover
+   * all of it within `backupVerifyRoundsCountMax` backups.
+   */
   backupVerifiedBytes: 1024 * mib,
   backupVerifyRoundsCountMax: 32,
-  /** Concurrent requests about single blobs. */
+  /** Concurrent single-blob requests. */
   backupLookupsCountMax: 32,
-  /** By how much the clocks of two writers of versions may differ before one of them counts as wrong. */
+  /** Clock skew between two writers of versions above which one clock is considered wrong. */
   clockSkewMillisecondsMax: 10 * 60_000,
-  /** How often a backup begins anew because the server was restarted. */
+  /** Attempts at a backup that has to start over because the server restarted. */
   backupRoundsCountMax: 5,
-  /** How often what a backup to an object store has come to is saved there, so that an interrupted one can go on. */
+  /** How often a backup to an object store saves a checkpoint, from which an interrupted backup resumes. */
   backupSaveMilliseconds: 5 * 60_000,
-  /** What objects of a backup may take up on the disk of the machine that writes or reads it. */
+  /** Size of the local disk cache for the objects of a backup being written or read. */
   backupCacheBytesMax: 256 * mib,
 } as const;

@@ -1,84 +1,86 @@
-// Blobs in an object store, whose order several nodes share.
+// Limits of the bucket store: blobs in an object store, with a commit log shared by all nodes.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const bucketLimits = {
-  /** Blobs up to this size share objects with others; larger ones have objects of their own. */
+  /** Blobs up to this size are packed into shared objects; each larger blob gets its own object. */
   sharedObjectBlobBytesMax: mib,
-  /** Bytes and blobs of one commit. The one reached first ends it. */
+  /** Bytes and blobs per commit. A commit is full when it reaches either. */
   bucketCommitBytesMax: 4 * mib,
   bucketCommitBlobsCountMax: 4096,
-  /** A commit that is not full begins when the one before has ended, or so long after it began. */
+  /** A commit that is not full starts when the previous one ends, or this long after the previous one started. */
   bucketCommitMilliseconds: 50,
   bucketCommitsConcurrencyMax: 8,
-  /** Bytes of blobs that wait to be committed; further writes wait for room. */
+  /** Bytes queued for commit. Further writes wait (backpressure). */
   bucketQueueBytesMax: 64 * mib,
-  /** What a commit holds stands in the metadata, too, if it has no more bytes than this: then nobody has to fetch it. */
+  /** A commit's table of contents up to this size is also inlined in the metadata, which saves other nodes a fetch. */
   bucketInlineContentsBytesMax: 4 * kib,
-  /** An object without blobs that the bucket refuses is kept in the metadata instead, up to this size. */
+  /** If the bucket rejects an object that has no blobs, it is stored in the metadata instead, up to this size. */
   bucketInlineObjectBytesMax: 512 * kib,
-  /** Objects whose contents are fetched ahead, when a node starts, and when it follows others. */
+  /** Objects whose tables of contents are prefetched while a node replays or follows the commit log. */
   bucketContentsAheadCountMax: 32,
-  /** How often a node says that it is alive, and for how long it may rely on that. */
+  /** A node's heartbeat interval, and how long its session lease stays valid after a heartbeat. */
   bucketBeatMilliseconds: 2000,
   bucketLeaseMilliseconds: 10_000,
-  /** Others take it for dead when they have heard nothing for so long, by their own clocks. */
+  /** Other nodes declare a node dead after this long without a heartbeat, measured on their own clocks. */
   bucketSilenceMilliseconds: 25_000,
-  /** How long a read waits for a node with an expired lease to reach the metadata. */
+  /** How long a read waits for the node to renew an expired session lease. */
   bucketRenewalMilliseconds: 1000,
-  /** How often a server looks for a probe in the bucket, and how long the server that has stored one waits for a response. */
+  /** How often a server polls the bucket for a probe object, and how long the probing server waits for a response. */
   bucketProbePollMilliseconds: 5000,
   bucketProbeResponseMilliseconds: 15_000,
   /** Recent generations that the metadata remembers. */
   bucketGenerationsCountMax: 16,
-  /** How long a reader that finds an object missing waits for the other blobs of that object to be marked as damaged. */
+  /** How long a reader that finds an object missing waits for the object's other blobs to be marked damaged. */
   bucketLostWaitMilliseconds: 2000,
   /** How long a call waits for the object store and the metadata before it fails with `unavailable`. */
   bucketTimeoutMilliseconds: 20_000,
-  /** How long it waits for the end of a deletion: somebody who has begun one may have died. */
+  /** How long a call waits for a pending delete to finish. The node that started it may have died. */
   bucketPendingDeleteTimeoutMilliseconds: 40_000,
-  /** Pauses between attempts while the object store or the metadata is away. */
+  /** Backoff while the object store or the metadata is unavailable. */
   bucketRetryMilliseconds: { first: 50, most: 2000 },
-  /** How often an object is read before it is taken for damaged, or lost. */
+  /** Attempts at reading an object before it is declared damaged or lost. */
   bucketDamagedAttemptsCount: 3,
-  /** Small objects are packed together when there are so many, up to so many, and up to so many bytes. */
+  /** Repacking: fewest and most small objects that are merged into one, and the size of the result. */
   bucketPackObjectsCountMin: 16,
   bucketPackObjectsCountMax: 100,
   bucketPackBytesMax: 32 * mib,
-  /** Bytes that are read for one pack, with all that is dead in them. */
+  /** Bytes read for one repack, including dead data. */
   bucketPackReadBytesMax: 64 * mib,
   /**
-   * What objects say of deleted blobs, and of those that lie elsewhere, is looked through when so much has come. All objects are read for
-   * that, a few at once, and each entry remembered by so many bits.
+   * Accumulated records of deleted or relocated blobs that trigger a scan for obsolete ones. The scan reads the
+   * contents of every object, a few concurrently, into a filter with this many bits per entry and this size.
    */
   bucketRemarksCountMin: 10_000,
   bucketMentionsReadConcurrencyMax: 4,
   bucketMentionBits: 10,
   bucketMentionsBytesMax: 64 * mib,
-  /** Discarded objects that are remembered until they can be deleted. Others are found when their session is over. */
+  /** Discarded objects tracked until they can be deleted. Any others are found as orphans after their session ends. */
   bucketGarbageCountMax: 100_000,
-  /** Bytes of an object that are read to learn what it has, if its first record is not known to be longer. */
+  /** Size of the first read of an object's table of contents, unless the table is known to be longer. */
   bucketContentsReadBytes: 64 * kib,
-  /** One node lists the bucket so long after its start, or the end of another, and then so often, to find what was left over. */
+  /**
+   * One node scans the bucket for orphans this long after it starts or another node ends, and then at this interval.
+   */
   bucketFirstOrphanScanMilliseconds: 30_000,
   bucketOrphanScanMilliseconds: 24 * 3_600_000,
-  /** After so long, whoever only reads a bucket would tidy it up: never. */
+  /** Maintenance interval of a read-only user of a bucket: effectively never. */
   bucketReaderUpkeepMilliseconds: 2 ** 31 - 1,
-  /** What is said to fit into a bucket besides what it has, since nobody knows. */
+  /** The free space reported for a bucket, whose real capacity is unknown. */
   bucketCapacityBytes: 2 ** 50,
-  /** How often it is written to the bucket how far the metadata has come. */
+  /** How often the metadata's current revision is recorded in the bucket. */
   bucketKnownMilliseconds: 3_600_000,
-  /** Bytes of a large blob that are read at once to check it. */
+  /** Size of one read when a large blob is scrubbed. */
   bucketScrubReadBytes: 8 * mib,
-  /** Notes that a call reads at once: for each, a MiB may have to be fetched. */
+  /** Concurrent key record reads per call. Each may fetch a MiB. */
   bucketKeyRecordsConcurrencyMax: 32,
-  /** Blobs that are deleted together. */
+  /** Blobs per delete batch. */
   bucketDeleteBatchCountMax: 4096,
-  /** Unit of the cache of objects on the local disk. */
+  /** Page size of the object cache on the local disk. */
   cachePageBytes: 64 * kib,
-  /** Blobs that were written together are often read together: so many bytes around a small one are fetched with it. */
+  /** Read-around: a small blob is fetched with this much of its object, since its neighbors are often read next. */
   cacheAroundBytes: mib,
-  /** Bytes that wait to be written to the cache. Beyond it they are not kept. */
+  /** Bytes queued for writing to the cache. Beyond this, data is not cached. */
   cacheWritesBytesMax: 64 * mib,
 } as const;

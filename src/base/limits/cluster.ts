@@ -1,55 +1,58 @@
-// The machines of a cluster.
+// Limits of cluster membership and coordination.
 
 export const clusterLimits = {
-  /** Life of the tokens that nodes present to one another, renewed after half of it, and how many a node remembers. */
+  /** Lifetime of node-to-node tokens, which are renewed at half-life, and how many a node caches. */
   nodeTokenSeconds: 3600,
   nodeTokensRememberedCountMax: 16_384,
-  /** How long a node waits for a connection to another, and for a sign of life during a call. */
+  /** Timeouts between nodes: connecting, and inactivity during a call. */
   peerConnectMilliseconds: 3000,
   peerSilenceMilliseconds: 10_000,
-  /** A node that is away for longer is not waited for any more: others make the copies that it had. */
+  /** After a node has been down this long, its replicas are rebuilt on other nodes. */
   nodeAwayMillisecondsMax: 15 * 60_000,
-  /** Groups that a node is to fill next, so that it never waits for a change of the placement. */
+  /** Partitions queued for backfill on one node, so that it never idles waiting for a placement update. */
   backfillsAssignedCountMax: 24,
-  /** How long a new cluster waits for all its founders before it decides where blobs lie, and how long a node that starts waits for that. */
+  /**
+   * How long a new cluster waits for all initial members before its first placement, and how long a starting node waits
+   * for that placement.
+   */
   bootstrapMillisecondsMax: 10_000,
   firstPlacementMillisecondsMax: 15_000,
-  /** Blobs that are read at once because another node wants them verified. */
+  /** Blobs verified concurrently at another node's request. */
   verifyConcurrencyMax: 4,
-  /** Chunks of one recovery task, tasks that wait for their turn, and tasks that are remembered. */
+  /** Chunks per recovery task, queued tasks, and tasks kept in the history. */
   recoveryChunksCountMax: 10_000,
   recoveryTasksWaitingCountMax: 16,
   recoveryTasksCountMax: 256,
-  /** Pause between questions of a client how far its task is. */
+  /** How often a client polls the progress of its recovery task. */
   recoveryPollMilliseconds: 300,
-  /** Tasks whose progress one transaction writes, and old ones that it deletes. */
+  /** Recovery tasks that one transaction updates, and old ones that it deletes. */
   tasksPerTxnCountMax: 32,
-  /** Bytes of an event that a caller sends, and ids of one question about nodes or files. */
+  /** Largest event that a caller may send, and ids per batch lookup of nodes or files. */
   eventBytesMax: 65_536,
   batchGetCountMax: 1000,
-  /** Pause before those who watch events are told how far these are. Far below `kvHistoryMilliseconds`. */
+  /** Delay before event watchers are sent their current position. Far below `kvHistoryMilliseconds`. */
   eventMarkMilliseconds: { first: 60_000, most: 60_000 },
-  /** Nodes tell the steward so often that they are alive; in a large cluster, only after so much time for each node. */
+  /** Interval of heartbeats to the coordinator. In a large cluster it grows to this much per node. */
   heartbeatMilliseconds: 2000,
   heartbeatMillisecondsPerNode: 2,
-  /** A node that has missed so many heartbeats is suspect, and then offline. */
+  /** Missed heartbeats after which a node is suspect, and after which it is offline. */
   suspectHeartbeatsCount: 3,
   offlineHeartbeatsCount: 10,
-  /** Another node becomes the steward when the present one has not renewed its row for so long. */
+  /** Another node takes over when the coordinator has not renewed its row for this long. */
   coordinatorSilenceMillisecondsMax: 8000,
-  /** A node that stops takes so long at most to say so. */
+  /** Time that a stopping node spends announcing its shutdown. */
   leaveMillisecondsMax: 3000,
-  /** What the steward has told of the nodes is told again for so long. */
+  /** How long a node caches the coordinator's report on all nodes. */
   nodeReportsMilliseconds: 1000,
-  /** A command waits so long until this node sees what it has changed. */
+  /** How long a command waits for this node to observe the command's own change. */
   ownChangeMillisecondsMax: 5000,
-  /** A node's capacity is written anew when it has changed by more than so many hundredths of it. */
+  /** A node republishes its capacity when it has changed by more than this percentage. */
   capacityChangePercentMin: 10,
-  /** Pause between checks of a command that waits for a drain. */
+  /** How often a command polls a drain that it waits for. */
   drainCheckMilliseconds: 1000,
-  /** Copies of a blob. */
+  /** Largest replication factor. */
   replicasCountMax: 9,
-  /** Characters of a node's name, zone or address, and how many capabilities it may name. */
+  /** Length of a node's name, zone or address, and the number of its capabilities. */
   nodeTextCharactersMax: 256,
   nodeCapabilitiesCountMax: 64,
 } as const;

@@ -1,93 +1,98 @@
-// The commands that people type, on the machine where they type them.
+// Limits of the command-line client.
 
 const kib = 1024;
 const mib = 1024 * kib;
 const gib = 1024 * mib;
 
 export const commandLimits = {
-  /** Threads that hash files for one command. */
+  /** Hashing threads per command. */
   hashThreadsCountMax: 8,
-  /** Files up to this size are hashed together in one task. The count or the bytes reached first end the task. */
+  /** Files up to the first size are batched into one hashing task, which is full at this many files or bytes. */
   hashTaskFileBytesMax: mib,
   hashTaskFilesCountMax: 256,
   hashTaskBytesMax: 8 * mib,
-  /** Work within these limits is hashed on the main thread, unless hashing threads already run. */
+  /** Work within these limits is hashed on the main thread, unless hashing threads are already running. */
   hashHereFilesCountMax: 16,
   hashHereBytesMax: mib,
-  /** Entries of a directory that one command handles on the main thread, if they are small, before it starts others. */
+  /** Small directory entries that a command handles on the main thread before it starts worker threads. */
   entriesHereCountMax: 64,
-  /** Files that `sync` reads in one task; its small files fill at most one BatchWrite. */
+  /** Files per `sync` task. A task's small files fill at most one BatchWrite. */
   syncTaskFilesCountMax: 1024,
-  /** Tasks handed to each hashing thread ahead of time. */
+  /** Tasks queued for each hashing thread. */
   hashTasksAheadCountMax: 3,
   /**
-   * Attempts at reading a file that changes while it is read, and rounds
-   * in which `sync` reads files again that changed before they were sent.
+   * Attempts at reading a file that changes during the read, and rounds in which `sync` rereads files that changed
+   * before upload.
    */
   fileReadAttemptsCountMax: 3,
   syncRoundsCountMax: 3,
-  /** Time that must pass between a file's last change and its reading: a later change then gives the file another time. */
+  /**
+   * A file's timestamps are trusted only if it is read this long after its last change: a later change then alters
+   * them.
+   */
   fileTimeGranularityMilliseconds: 100,
-  /** How late the system may update the times of a memory-mapped file after a change, where it does not tell. */
+  /** Assumed delay before the OS updates the timestamps of a modified memory-mapped file, if it does not report one. */
   writeDelayMillisecondsDefault: 70_000,
   /**
-   * Files that look unchanged but may not be, and their bytes, beyond which
-   * the system is asked to write out its buffers; and the time it may take.
+   * If more files or bytes than this may have changed despite unchanged timestamps, `sync` has the OS flush its
+   * buffers, with this timeout.
    */
   doubtfulFilesCountMax: 1000,
   doubtfulFilesBytesMax: 64 * mib,
   writeOutMillisecondsMax: 2000,
-  /** Largest file in which `sync` remembers unchanged files: some five million of them. */
+  /** Largest file in which `sync` caches the state of unchanged files: about five million entries. */
   memoryFileBytesMax: gib,
-  /** Longer paths are reported: macOS does not accept them. */
+  /** Longer paths are reported, since macOS rejects them. */
   portablePathBytesMax: 1024,
-  /** Quiet time that ends a burst of changes to a watched directory, and how long a burst may delay the next scan. */
+  /**
+   * Debouncing of a watched directory: the quiet time that ends a burst of changes, and the longest delay of a scan.
+   */
   watchQuietMilliseconds: 100,
   watchBurstMillisecondsMax: 2000,
-  /** Waits between attempts to reach a server that went away; they double. */
+  /** Backoff while a watch cannot reach the server. */
   watchRetryMilliseconds: { first: 200, most: 10_000 },
-  /** Time between scans of a directory that cannot be watched, and of a watched one that has reported no change. */
+  /** Scan interval of a directory that cannot be watched, and of a watched one that has reported no change. */
   watchPollMilliseconds: 5000,
   watchRescanMilliseconds: 60_000,
-  /** Such scans take at most one part in this many of the time. */
+  /** The pause between periodic scans is at least this multiple of a scan's duration. */
   watchRescanRestFactor: 100,
-  /** How often a watch stores a file that keeps changing, and how long the file must be unchanged to be stored sooner. */
+  /** How often a watch stores a file that keeps changing, and how long a file must be stable to be stored sooner. */
   restlessFileMilliseconds: 60_000,
   fileRestMilliseconds: 2000,
-  /** Output held back to keep its order, or for a slow reader, before the command waits. */
+  /** Output buffered for ordering or for a slow reader before the command blocks. */
   outputBytesMax: 64 * kib,
-  /** Time between checks whether a pipe has a reader. */
+  /** How often a pipe is polled for a reader. */
   pipeReaderPollMilliseconds: 50,
-  /** Bytes of one part of a download in parts. */
+  /** Size of one range of a parallel download. */
   downloadPartBytes: 8 * mib,
-  /** Parts of one download fetched at once. */
+  /** Ranges of one download fetched concurrently. */
   downloadJobsCountMax: 32,
-  /** Patterns listed in the message that they match nothing. */
+  /** Patterns listed in the warning that they match nothing. */
   idlePatternsShownCountMax: 10,
-  /** One line of text that a command is given; the longest are those of an export of metadata. */
+  /** Longest input line. The longest lines are those of a metadata export. */
   textLineBytesMax: 4 * mib,
-  /** Fewest hexadecimal digits that can name a blob, if no other blob begins with them. */
+  /** Shortest hex prefix accepted as an abbreviated digest, if it is unique. */
   digestDigitsCountMin: 8,
-  /** Blobs listed when several begin with the given digits. */
+  /** Candidates listed when a digest prefix is ambiguous. */
   digestCandidatesCountMax: 10,
-  /** Seconds that a login by command lasts. */
+  /** Lifetime of a command-line login. */
   commandLoginSeconds: 90 * 24 * 3600,
-  /** How long `cairn status` waits for a slow answer: longer than the server itself waits for a leader. */
+  /** Timeout of `cairn status`: longer than the server itself waits for a leader. */
   statusMillisecondsMax: 20_000,
-  /** The same for a server that is not ready: longer than the server waits for other nodes in a health report. */
+  /** Its timeout if the server is not ready: longer than the server's health report waits for other nodes. */
   unreadyStatusMillisecondsMax: 6000,
-  /** Lines that `cairn missing` looks up together. */
+  /** Lines per lookup batch of `cairn missing`. */
   missingLinesCountMax: 8192,
 
-  /** Directories that a checkout holds open at once, besides those on the path to the current one. */
+  /** Directories that a checkout keeps open, besides the ancestors of the current one. */
   openDirectoriesCountMax: 512,
-  /** Bytes of a tree's nodes that a checkout remembers between checking the tree and writing its files. */
+  /** Bytes of tree nodes that a checkout caches between validating the tree and writing its files. */
   rememberedNodesBytesMax: 64 * mib,
-  /** Blobs that a checkout asks for in one BatchRead. The count or the bytes reached first end the batch. */
+  /** Blobs and bytes per BatchRead of a checkout. A batch is full when it reaches either. */
   checkoutBatchCountMax: 512,
   checkoutBatchBytesMax: mib,
-  /** Paths left unchanged that a checkout lists; it only counts further ones. */
+  /** Paths that a checkout lists as left unchanged. Further ones are only counted. */
   keptPathsShownCountMax: 100,
-  /** Symbolic links that `cairn cat` follows, one after the other. */
+  /** Longest chain of symbolic links that `cairn cat` follows. */
   followedLinksCountMax: 40,
 } as const;

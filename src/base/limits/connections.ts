@@ -1,64 +1,67 @@
-// Connections and their streams, whatever they carry: how many, how wide, and how long they may be silent.
+// Limits of connections and streams in every protocol: counts, flow-control windows and timeouts.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const connectionsLimits = {
-  /** Bytes a new connection may send before its protocol is known, and the time it has for the first few. */
+  /** Bytes read from a new connection to detect its protocol, and the timeout for them. */
   firstBytesMax: 24,
   firstBytesMillisecondsMax: 10_000,
-  /** Time for a request's headers. A whole request has no limit, since uploads may be long. */
+  /** Timeout for request headers. The whole request has none, since uploads may be long. */
   headersMillisecondsMax: 60_000,
-  /** How long a kept-alive HTTP/1.1 connection may be idle. */
+  /** Idle timeout of an HTTP/1.1 keep-alive connection. */
   idleConnectionMillisecondsMax: 75_000,
-  /** Longer headers are left to Node's server. */
+  /** Requests with longer headers skip the fast path for GETs and go to Node's HTTP server. */
   plainHeadersBytesMax: 2 * kib,
   connectionsCountMax: 16_384,
-  /** Most worker threads of a server when no number is configured. */
+  /** Upper bound on the default number of worker threads. */
   defaultWorkersCountMax: 4,
-  /** Failed starts in a row after which a server whose workers have all died gives up, and the pauses between the starts. */
+  /**
+   * Consecutive failed worker starts after which a server with no workers left gives up, and the backoff between them.
+   */
   workerStartsCountMax: 5,
   workerStartPauseMilliseconds: { first: 100, most: 30_000 },
-  /** The line that tells the owner's thread the address of the peer of a forwarded connection. */
+  /** Longest preamble that passes the peer address of a forwarded connection to the main thread. */
   tunnelLineBytesMax: 4096,
-  /** Host names that were accepted as this server's and need no second check. */
+  /** Cached host names that have passed the host check. */
   hostsRememberedCountMax: 64,
   streamsPerSessionCountMax: 256,
-  /** Streams of all sessions of one thread and address. Beyond that, a session may only have `streamsPerSessionCountMin`. */
+  /** Streams per thread and listening address. Above this, each session gets only `streamsPerSessionCountMin`. */
   streamsCountMax: 16_384,
   streamsPerSessionCountMin: 2,
-  /** Requests in flight from callers without credentials, in one thread: in total, and from one address. */
+  /** Unauthenticated requests in flight per thread: in total, and per client address. */
   anonymousRequestsCountMax: 1024,
   anonymousRequestsByAddressCountMax: 256,
-  /** How long such a caller may be silent in the middle of a request. */
+  /** Inactivity timeout in the middle of an unauthenticated request. */
   anonymousStallMillisecondsMax: 10_000,
   /**
-   * Streams that a client may reset before it is asked to open another session; and
-   * resets a second that Node may count, which include late ones that no event reports.
+   * Stream resets after which a client is asked to open a new session. The second is Node's own limit per second, which
+   * also counts late resets that raise no event.
    */
   streamResetsCountMax: 500,
   streamResetsUntoldCountMax: 100_000,
-  /** Bytes that a peer may send on one stream, and on one session, before we have read them. */
+  /** HTTP/2 receive windows: per stream and per session. */
   streamWindowBytes: 64 * kib,
   sessionWindowBytes: 16 * mib,
-  /** The window of a session's streams, if the budget grants it, once one of them has moved `earnedWindowBytes`. */
+  /** A session's stream window grows to this, budget permitting, once a stream has transferred `windowGrowthThresholdBytes`. */
   wideStreamWindowBytes: mib,
-  earnedWindowBytes: 128 * kib,
+  windowGrowthThresholdBytes: 128 * kib,
   frameBytesMax: mib,
-  /** Memory of one HTTP/2 session; streams beyond it are refused. Room for every stream's window and two pieces. */
+  /** Memory per HTTP/2 session, above which streams are refused. Covers a window and two pieces for every stream. */
   sessionMemoryMebibytesMax: 1024,
-  /** A body in either direction that moves no byte for this long is given up. */
+  /** A request or response body that makes no progress for this long is aborted. */
   stalledBodyMillisecondsMax: 300_000,
   /**
-   * After an early refusal the rest of a request is still read, so that the answer arrives: until nothing has come for this long,
+   * Lingering close: after an early error the server drains the request, so that the client receives the response. It
+   * stops after this long without data.
    */
   lingerSilentMilliseconds: 5_000,
-  /** but no longer than this, */
+  /** Total duration of a lingering close. */
   lingerMillisecondsMax: 60_000,
-  /** and at most about this many bytes. */
+  /** Approximate bytes drained in a lingering close. */
   lingerBytesMax: 1024 * mib,
-  /** Longest time that an operator may give to calls under way when the server stops: a day. */
+  /** Longest configurable time for in-flight calls to finish at shutdown: a day. */
   drainSecondsMax: 24 * 3600,
-  /** Time in which calls that are broken off at the end of a drain can still send their errors. */
+  /** Grace period in which calls aborted at the end of a drain can still send their errors. */
   lastWordsMillisecondsMax: 500,
 } as const;

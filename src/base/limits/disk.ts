@@ -1,55 +1,56 @@
-// What a store does with its disk in the background, and LevelDB.
+// Limits of background disk maintenance and of LevelDB.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const diskLimits = {
-  /** Bytes of log lines that wait while the server's log cannot be written, and the time between two attempts. */
+  /** Bytes of log lines buffered while the server's log is not writable, and the retry interval. */
   logHeldBytesMax: 64 * kib,
   logRetryMilliseconds: 1000,
-  /** Longest note about its holder in a locked file. */
+  /** Longest description of the owner in a lock file. */
   lockOwnerTextBytesMax: 64,
-  /** A segment that has reached this size takes no further record. */
+  /** A log segment is sealed when it reaches this size. */
   segmentBytesTarget: 256 * mib,
-  /** Records that compaction appends at the same time. */
+  /** Concurrent appends during compaction. */
   compactionAppendsMax: 256,
-  /** Bytes that compacting a segment must free on a full disk, where the segment need not be half dead. */
+  /** On a full disk, a segment less than half dead is still compacted if that frees this many bytes. */
   compactionGainBytesMin: 64 * kib,
-  /** Records that compaction looks at in one turn of the event loop. */
+  /** Records that compaction scans per event loop turn. */
   compactionStepRecordsMax: 256,
-  /** Rows of the index read or changed in one step. */
+  /** Index rows read or written per step. */
   indexStepRowsMax: 500,
-  /** Changed rows at which the index is written without waiting for the next round of maintenance. */
+  /** Dirty rows that trigger an index flush before the next maintenance round. */
   indexLagRowsMax: 65_536,
-  /** A filter is rebuilt once it has been given this many hashes more than twice the number of blobs. */
+  /** The Bloom filter is rebuilt when its insertions exceed twice the blob count by this many. */
   filterStaleCountMin: 100_000,
   /**
-   * The table is saved again when the changes exceed `tableSaveChangesMin` and one for each `tableSaveRowsPerChange` rows; or
-   * when the new bytes of the log exceed `tableSaveLogBytesMin` and `tableSaveLogBytesPerByte` for each byte of the table.
+   * The in-memory blob table is checkpointed when its changes exceed both `tableSaveChangesMin` and one per
+   * `tableSaveRowsPerChange` rows, or when the log has grown by more than both `tableSaveLogBytesMin` and
+   * `tableSaveLogBytesPerByte` times the table's size.
    */
   tableSaveChangesMin: 250_000,
   tableSaveRowsPerChange: 4,
   tableSaveLogBytesMin: 256 * mib,
   tableSaveLogBytesPerByte: 8,
-  /** On a small disk a segment takes one part in this many of the disk, but at least `segmentBytesMin`. */
+  /** On a small disk, a segment is the disk size divided by this, but at least `segmentBytesMin`. */
   segmentDiskDivisor: 64,
   segmentBytesMin: mib,
-  /** Size of the reserve for the moment when the disk is full; on a small disk, one part in `reserveDiskDivisor` of the disk. */
+  /** Space reserved for when the disk fills up. On a small disk, the disk size divided by `reserveDiskDivisor`. */
   reserveBytes: 32 * mib,
   reserveDiskDivisor: 8,
   /**
-   * Writing the reserve must leave one part in `reserveMarginDivisor` of its size free. If
-   * this many times its size is free when the store opens, the reserve is written later.
+   * Writing the reserve must leave its size divided by `reserveMarginDivisor` free. If `reserveSoonFactor` times its
+   * size is free at startup, writing it is deferred.
    */
   reserveMarginDivisor: 4,
   reserveSoonFactor: 64,
-  /** Size of the random pieces that the reserve is made of, and how many of them each step writes. */
+  /** Size of the random pieces that make up the reserve, and pieces written per step. */
   reservePieceBytes: 64 * kib,
   reservePiecesCount: 16,
-  /** Time between two attempts to write what a disk has refused. */
+  /** Retry interval for a write that the disk rejected. */
   diskRetryMilliseconds: 500,
   /** How long reopening a LevelDB after a failed write waits for its readers. */
   levelQuietMillisecondsMax: 1000,
-  /** Space that opening a LevelDB takes besides the size of its logs. */
+  /** Free space needed to open a LevelDB, in addition to the size of its logs. */
   levelOpeningBytes: 64 * kib,
 } as const;

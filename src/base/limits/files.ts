@@ -1,76 +1,79 @@
-// Files, their chunks, uploads that resume, and names of trees.
+// Limits of files, chunks, resumable uploads and tree names.
 
 const kib = 1024;
 const mib = 1024 * kib;
 const gib = 1024 * mib;
 
 export const filesLimits = {
-  /** Average length of chunks cut by their contents; the remote-execution API has the same bounds. */
+  /** Bounds on the average size of content-defined chunks, the same as in the Remote Execution API. */
   cdcAverageBytesMin: kib,
   cdcAverageBytesMax: mib,
-  /** Chunks of a fixed length. */
+  /** Largest fixed-size chunk. */
   fixedChunkBytesMax: gib,
-  /** Most chunks in a leaf of a manifest, and most children of a branch. Part of the format. */
+  /** Chunks per manifest leaf, and children per branch. Part of the format. */
   manifestRowsCountMax: 512,
-  /** Levels of a manifest, its leaves included. */
+  /** Height of a manifest, including its leaves. */
   manifestHeightMax: 5,
-  /** What a manifest that a client has stored itself may expand to: 64 TiB in chunks of the default average size. */
+  /** Largest file that a client-built manifest may describe: 64 TiB, in chunks of the default average size. */
   storedFileChunksCountMax: 512 ** 3,
   storedFileBytesMax: 64 * 1024 * gib,
-  /** Bytes of one node of a manifest: 512 rows of 72 bytes behind a head of 24. */
+  /** Largest manifest node: a 24-byte header and 512 rows of 72 bytes. */
   manifestNodeBytesMax: 24 + 512 * 72,
   /**
-   * A chunk up to this size, as are all that are cut by contents, is
-   * gathered in memory before it is stored, if the budget allows it.
+   * Chunks up to this size, which includes all content-defined chunks, are buffered in memory before they are stored,
+   * budget permitting.
    */
   bufferedChunkBytesMax: 4 * mib,
-  /** Bytes of its chunk that an upload may hold without asking the budget. */
+  /** Bytes of a chunk that an upload may buffer without a grant from the memory budget. */
   bufferedChunkBytesMin: 64 * kib,
-  /** Bytes of an upload that are cut and hashed in one turn of the event loop. */
+  /** Bytes of an upload that are chunked and hashed per event loop turn. */
   uploadSliceBytes: mib,
-  /** Chunks of one upload on their way to the disk while the next one is gathered. */
+  /** Chunk writes in flight per upload while the next chunk is received. */
   chunkWritesInFlightCountMax: 4,
-  /** Length of a file's name in UTF-8. */
+  /** Longest file name, in UTF-8. */
   fileNameBytesMax: 1024,
   filesPageCountDefault: 20,
   filesPageCountMax: 100,
-  /** Starts of pages that are remembered while no file changes. */
+  /** Cached start positions of file list pages, valid until a file changes. */
   listMarksCountMax: 4096,
-  /** Chunks that the answer to an upload lists, and a page of them: by default and at most. */
+  /** Chunks listed in an upload's response. Also the default and maximum size of a page of chunks. */
   uploadChunksListedCountMax: 1000,
   /**
-   * Bytes that arrive in a session without a pause are saved when there are so many, and so long after the last time: to wait for the
-   * disk costs a quick sender more than to send again what a crash may lose.
+   * An upload session that receives data continuously saves its progress once both this many bytes and this much time
+   * have passed. For a fast sender, syncing more often costs more than resending after a crash.
    */
   uploadSaveBytes: 64 * mib,
   uploadSaveMilliseconds: 1000,
-  /** Silence of a request that sends bytes to a session after which another request may take the session over. */
+  /** After a request to an upload session has stalled this long, another request may take over the session. */
   uploadStalledMilliseconds: 5000,
-  /** Life of a session that nobody continues, and of the record of a completed one. */
+  /** Lifetime of an idle upload session, and of the record of a completed one. */
   uploadLifeMilliseconds: 24 * 3600 * 1000,
-  /** Time in which no session expires after a start, so that senders can return however long the server was down. */
+  /** No upload session expires this soon after startup, so that clients can resume after any length of downtime. */
   uploadReturnMilliseconds: 3600 * 1000,
-  /** Time between searches for expired sessions. */
+  /** Interval of the scan for expired upload sessions. */
   uploadSweepMilliseconds: 600_000,
-  /** Length of the name that the sender of an upload session gives itself. */
+  /** Longest name by which a client identifies itself to an upload session. */
   uploadSenderCharactersMax: 64,
-  /** Versions that one transaction adds to as many files. Each takes up to four operations, of `kvOperationsCountMax`. */
+  /** Versions added per transaction, each to a different file. Each uses up to four of `kvOperationsCountMax`. */
   versionsPerTxnCountMax: 32,
-  /** Versions in all transactions that are made at the same time. */
+  /** Versions in all concurrent transactions. */
   versionsInFlightCountMax: 512,
-  /** Files that one transaction deletes. Each takes three operations, of `kvOperationsCountMax`. */
+  /** Files deleted per transaction. Each uses three of `kvOperationsCountMax`. */
   filesDeletedPerTxnCountMax: 32,
   /**
-   * Attempts at a change of a file or a tree's name that conflicts with other changes, and the pauses between them: some seconds, since
-   * other servers do not wait for whoever they outrun.
+   * Attempts and backoff for an update of a file or tree name that conflicts with concurrent ones. The total is several
+   * seconds, since other servers do not yield to a writer that keeps losing.
    */
   commitAttemptsCountMax: 200,
   commitRetryMilliseconds: { first: 1, most: 32 },
-  /** Rows whose needed blobs are collected in one turn of the event loop. */
+  /** GC roots whose references are marked per event loop turn. */
   rootsPerTurnCountMax: 16,
-  /** How long a watch may take to reach a revision before that is taken for a change of foreign keys in a shared etcd. */
+  /**
+   * If a watch has not reached a revision after this long, the revision is assumed to have changed only keys of another
+   * application in a shared etcd.
+   */
   foreignRevisionMilliseconds: 500,
-  /** Length in UTF-8 of a tree's name, and of the name of the machine that it came from. */
+  /** Longest tree name, and longest name of its source host, in UTF-8. */
   namedTreeNameBytesMax: 255,
   namedTreeHostBytesMax: 255,
 } as const;

@@ -1,44 +1,44 @@
-// The protocols of build tools.
+// Limits of the gateways for build tools.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const gatewayLimits = {
-  /** Namespaces whose look-ups are counted by themselves. */
+  /** Namespaces that get their own lookup counters. */
   namespacesCountedMax: 256,
-  /** Characters of such a namespace. Longer ones are counted with the others. */
+  /** Longest namespace that gets its own counters. Longer ones share a counter. */
   countedNamespaceCharactersMax: 256,
-  /** Characters of a key, and of the namespace that it is in. */
+  /** Longest cache key, and longest namespace. */
   referenceNameCharactersMax: 2048,
-  /** Keys that one request of Turborepo asks about. */
+  /** Keys per Turborepo query. */
   keysRequestedCountMax: 10_000,
-  /** Characters of a ByteStream resource's name. */
+  /** Longest ByteStream resource name. */
   resourceNameCharactersMax: 4096,
-  /** What clients of the Remote Execution API are told to put into one batch: the answer with it still fits `responseBytesMax`. */
+  /** Batch size advertised to Remote Execution API clients. With framing, a response still fits `responseBytesMax`. */
   remoteBatchBytesMax: 2 * mib - 256 * kib,
-  /** Largest value of the HTTP cache that is read to see which blobs it names. */
+  /** Largest HTTP cache value that is parsed for references to other blobs. */
   namingValueBytesMax: 4 * mib,
-  /** Bytes that compression may add to a blob, besides as many as it has. */
+  /** A compressed blob may be twice the size of the blob, plus this many bytes. */
   compressedOverheadBytesMax: 64 * kib,
-  /** The binary logarithm of what a decompressor remembers: as much as each has to, by its specification. */
+  /** Log2 of the largest Zstandard window: the size that the specification asks every decoder to support. */
   zstdWindowLogMax: 23,
-  /** Largest message that is read from a blob: a tree, a directory, the result of an action. */
+  /** Largest message decoded from a blob: a tree, a directory or an action result. */
   storedMessageBytesMax: 64 * mib,
-  /** Its fields: enough for a tree of some 350,000 files. */
+  /** Fields in a message decoded from a blob: enough for a tree of about 350,000 files. */
   storedMessageFieldsCountMax: 2_097_152,
-  /** Directories of one tree, and about how many bytes of them one message has. */
+  /** Directories per Remote Execution API tree, and approximate bytes of them per response. */
   remoteDirectoriesCountMax: 1_000_000,
   remoteTreePageBytes: mib,
-  /** Chunks of one blob: as many digests as fit into a message. */
+  /** Chunks per split or spliced blob: as many digests as fit in one message. */
   remoteChunksCountMax: 32_768,
-  /** A blob that is spliced: as many chunks of the greatest length that SplitBlob cuts. */
+  /** Largest spliced blob: `remoteChunksCountMax` chunks of the largest size that SplitBlob produces. */
   remoteSplicedBytesMax: 32_768 * 2 * mib,
-  /** Distinct blobs that the result of one action names, with those in its output directories. */
+  /** Distinct blobs that one action result references, including those in its output directories. */
   remoteOutputsCountMax: 1_000_000,
-  /** Objects of one question of git-lfs. */
+  /** Objects per git-lfs batch request. */
   lfsObjectsCountMax: 1000,
-  /** Rows of such objects that are read concurrently. */
+  /** Concurrent metadata lookups of git-lfs objects. */
   lfsLookupsCountMax: 32,
-  /** A cache waits at least so many times the duration of a scan of all aliases before it scans them again. */
+  /** The pause between a cache's scans of all aliases is at least this multiple of a scan's duration. */
   aliasScanPauseFactorMin: 16,
 } as const;

@@ -1,50 +1,55 @@
-// What is kept, and what is collected.
+// Limits of garbage collection, eviction and other background work.
 
 const second = 1000;
 const minute = 60 * second;
 const hour = 60 * minute;
 
-export const retainLimits = {
-  /** Time from the end of a need until its parts are looked at: others that end soon after are looked at together. */
+export const gcLimits = {
+  /** Delay from releasing a GC root to collecting its blobs, so that roots released close together share one run. */
   collectionDelayMilliseconds: 2 * second,
-  /** Pause after a collection that has failed. */
+  /** Delay after a failed GC run. */
   collectionRetryMilliseconds: 15 * second,
-  /** Collections that fail for this long are reported, also if the cause is of a kind that usually passes. */
+  /** GC that keeps failing this long is reported, even if the error is usually transient. */
   collectionOutageMilliseconds: 10 * minute,
-  /** All parts are looked at so long after the start, when there is less to do than at the start, and then so often. */
+  /** Delay from startup to the first full GC, which avoids the startup load, and the interval after that. */
   firstCollectionMilliseconds: minute,
   collectionMilliseconds: 24 * hour,
-  /** Parts that are looked up and deleted together. Uploads that come across one of them wait so long. */
+  /** Blobs that GC checks and deletes per batch. An upload of one of them waits for the whole batch. */
   gcBatchCountMax: 1000,
-  /** Work in the background goes on for so long, or a little longer, and then rests. All of it has one part in so many of the time. */
+  /**
+   * Background work runs in slices of about this length and pauses in between. In total it gets wall time divided by
+   * `backgroundTimeDivisor`.
+   */
   backgroundStretchMilliseconds: 4,
   backgroundTimeDivisor: 16,
   backgroundRestMillisecondsMax: 200,
-  /** Collection rests no longer than this once something was deleted whose space is wanted. */
+  /** Longest GC pause between slices after a delete, when the space is wanted soon. */
   collectionRestMillisecondsMax: 20,
-  /** Needs that ended, and the parts of one of them, that are remembered; beyond that all parts are looked at. */
+  /** Released roots, and candidate blobs of one root, tracked for incremental GC. Beyond either, a full GC runs. */
   releasedRootsCountMax: 100_000,
   gcCandidatesCountMax: 250_000,
-  /** Attempts at a deletion that somebody has ordered, while others store the same blobs, or servers do not answer. */
+  /** Attempts at an explicit delete that races with writes of the same blobs, or with unresponsive servers. */
   deletionTriesCountMax: 3,
-  /** Versions that one transaction removes when old ones are let go by rule; `kvOperationsCountMax` leaves room for other rows. */
+  /** Versions pruned per transaction. The rest of `kvOperationsCountMax` is left for other rows. */
   prunedPerTxnCountMax: 100,
-  /** Times to which the promises of all blobs are written, 4 bytes each; a power of two. */
+  /** Cells of the hash table of lease expiry times that all blobs share, 4 bytes each. A power of two. */
   leaseCellsCount: 2 ** 22,
-  /** How often a store of limited size is looked at, and the pause after a look that found too little that could go. */
+  /** How often a cache checks its size, and the pause after a pass that found too little to evict. */
   evictionCheckMilliseconds: second,
   evictionPauseSeconds: 10,
-  /** Blobs that tell which uses are long ago: so many neighbors at so many places. */
+  /** Approximate LRU: the evictor samples this many positions, and this many consecutive blobs at each. */
   evictionSamplesCount: 64,
   evictionSampleBlobsCount: 16,
-  /** How often it is looked whether notes may be stale. */
+  /** Interval of the check for stale key records. */
   staleKeyRecordsPauseMilliseconds: 60 * second,
-  /** How long it is remembered that a key was deleted, in case that a node has missed it. */
+  /** How long the tombstone of a deleted key is kept, in case a node missed the delete. */
   deletedKeyMilliseconds: 7 * 24 * hour,
-  /** References written since the last deletion by hand that are remembered; beyond that the next one reads all. */
+  /**
+   * Cache keys and aliases written since the last explicit delete that are tracked. Beyond this, the next reads all.
+   */
   referencesRememberedCountMax: 100_000,
-  /** Tables of the metadata are read again after this time, to see whether the disk has changed them. */
+  /** How often the metadata's LevelDB tables are reread to detect corruption on disk. */
   tableCheckMilliseconds: 24 * hour,
-  /** A table that looks damaged may still be written. It is read again after this pause. */
+  /** Delay before rereading a LevelDB table that looks damaged, since it may still be being written. */
   tableAgainMilliseconds: second,
 } as const;

@@ -1,32 +1,38 @@
-// Health checks.
+// Limits of health checks.
 
 const mib = 1024 * 1024;
 const minute = 60_000;
 
 export const healthLimits = {
-  /** How often the checks run that decide readiness. The probe of etcd costs a write to its log, so it runs less often. */
+  /** Interval of the readiness checks. The etcd probe runs less often, since it costs a write to etcd's log. */
   healthCheckMilliseconds: 1000,
   etcdProbeMilliseconds: 5000,
-  /** A report waits this long for a check, and then uses its last result. A check that takes longer than the second is unknown. */
+  /**
+   * A report waits this long for a check, then uses its last result. A check that runs longer than
+   * `healthStaleMilliseconds` is reported as unknown.
+   */
   healthWaitMillisecondsMax: 1000,
   healthStaleMilliseconds: 5000,
-  /** A report waits this long for another node, and asks this many at a time. */
+  /** Timeout and concurrency of a health report's requests to other nodes. */
   healthPeerMillisecondsMax: 4000,
   healthPeersConcurrencyMax: 32,
-  /** A report probes the bucket if no write has succeeded for this long. The probe is as large as the write that failed, up to this. */
+  /**
+   * A report probes the bucket if no write has succeeded for this long. The probe is as large as the failed write, up
+   * to `bucketProbeBytesMax`.
+   */
   bucketProbeMilliseconds: 10_000,
   bucketProbeBytesMax: mib,
-  /** A node that cannot send heartbeats for this long reports it. A change of the coordinator takes less. */
+  /** A node reports it when its heartbeats have failed for this long. A coordinator failover takes less. */
   heartbeatTroubleMilliseconds: 30_000,
-  /** Nodes whose clocks differ by more are reported. At half the life of a node's token they begin to reject each other. */
+  /** Larger clock skew between nodes is reported. At half the node token lifetime, nodes start to reject each other. */
   clockSkewMillisecondsMax: minute,
-  /** How long the death of a worker is reported. */
+  /** How long a worker thread's crash stays in the health report. */
   workerDeathReportedMilliseconds: 15 * minute,
-  /** A disk is nearly full below this many free bytes, or below one part in this many of the stored and free bytes together. */
+  /** A disk is nearly full if its free space is below this size, or below stored plus free bytes over this divisor. */
   scarceDiskBytes: 1024 * mib,
   scarceDiskDivisor: 20,
-  /** With less, a chunk of a file may not fit. */
+  /** A disk is full below this much free space, since a file chunk may no longer fit. */
   exhaustedDiskBytes: 2 * mib,
-  /** A server that takes longer to start opens its ports, and says there what it waits for. */
+  /** If startup takes longer, the server opens its ports early to report what it is waiting for. */
   startingListenMilliseconds: 5000,
 } as const;

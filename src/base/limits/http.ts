@@ -1,4 +1,4 @@
-// Ranges, bodies and forms over plain HTTP.
+// Limits of plain HTTP: ranges, bodies and forms.
 
 const kib = 1024;
 const mib = 1024 * kib;
@@ -6,19 +6,19 @@ const mib = 1024 * kib;
 export const httpLimits = {
   /** Ranges in one GET, after overlapping ones have been merged. */
   rangesPerRequestCountMax: 64,
-  /** A request's body in JSON: its bytes after decompression, and its values. */
+  /** Size of a JSON request body after decompression, and the number of values in it. */
   jsonBodyBytesMax: mib,
   jsonBodyFieldsCountMax: 65_536,
-  /** The form by which the page has something saved: a path, a name and a token. */
+  /** Largest form with which the web UI starts a download: a path, a name and a token. */
   saveFormBytesMax: 64 * kib,
-  /** Largest decompressed body: this many bytes, or this many for each compressed byte, whichever is more. */
+  /** Decompression bomb guard: a body may expand to this many bytes plus this ratio times its compressed size. */
   decodedBodyBytesFree: 64 * mib,
   decodedBodyRatioMax: 100,
-  /** Fields of a form besides its files, and bytes of the headers of one part. */
+  /** Non-file fields per multipart form, and header bytes per part. */
   formFieldsCountMax: 64,
   partHeaderBytesMax: 8 * kib,
-  /** Files of one batch upload or download. */
+  /** Files per batch upload or download. */
   batchFilesCountMax: 1000,
-  /** Files of one batch that have been received and are being made durable. */
+  /** Files of one batch that are received but not yet durable. */
   batchFilesInFlightCountMax: 128,
 } as const;

@@ -1,33 +1,33 @@
-// HTTP/2 as we speak it ourselves. Windows, streams and time-outs that concern every protocol are in `connections.ts`.
+// Limits of Cairn's own HTTP/2 server. Windows, stream counts and timeouts are in `connections.ts`.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const http2Limits = {
-  /** Bytes of a request's headers, each with 32 more: as they are sent, in how many frames, and decoded. */
+  /** Request headers: encoded size, number of frames, and decoded size, which counts 32 extra bytes per field. */
   headerBlockBytesMax: 64 * kib,
   headerFramesCountMax: 32,
   headerListBytesMax: 64 * kib,
   /**
-   * Frames that bring nobody further: pings, settings, resets, empty data, windows that widen by less than `windowUpdateBytesMin`.
-   * So many are taken at once, so many a second for ever, and so many for each frame of data that we send.
+   * Flood budget: a token bucket for unproductive frames (PING, SETTINGS, RST_STREAM, empty DATA, and WINDOW_UPDATE
+   * below `windowUpdateBytesMin`). Its capacity, its refill per second, and its refill per DATA frame sent.
    */
-  idleFramesCountMax: 10_000,
-  idleFramesPerSecondMax: 1000,
-  idleFramesPerAnswerCountMax: 4,
+  floodTokensCountMax: 10_000,
+  floodTokensPerSecond: 1000,
+  floodTokensPerDataFrame: 4,
   windowUpdateBytesMin: kib,
-  /** Memory that short frames are gathered in before they are written, and how many pieces of it are kept unused. */
+  /** Size of the buffers in which small frames are coalesced, and how many idle ones are pooled. */
   frameBufferBytes: 64 * kib,
-  frameBuffersSpareCountMax: 64,
-  /** Longest payload that is copied there. */
+  frameBufferPoolCountMax: 64,
+  /** Largest payload that is copied into a frame buffer. */
   copiedPayloadBytesMax: 8 * kib,
-  /** Largest frame, if the peer takes one, and bytes that are handed to the socket in one go. */
+  /** Largest frame sent, if the peer allows it, and bytes per socket write. */
   sentFrameBytesMax: 256 * kib,
   socketWriteBytesMax: mib,
-  /** Bytes that a peer leaves unread, at which we stop reading what it sends. */
+  /** Backpressure: the session stops reading from a peer that has left this many bytes unread. */
   unsentSessionBytesMax: 4 * mib,
-  /** Time between two looks at whether a connection is used. */
+  /** Interval of the check for an idle session. */
   silentSessionMilliseconds: 300_000,
-  /** Time in which a peer that is asked to open no more streams has to confirm that. */
+  /** Time that a peer has to acknowledge a graceful GOAWAY. */
   goAwayMillisecondsMax: 1000,
 } as const;

@@ -1,34 +1,34 @@
-// Memory for bodies on their way in and out, in every protocol. Slow senders and readers share one budget of it.
+// Memory limits for request and response bodies in every protocol. All slow senders and readers share one budget.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const memoryLimits = {
-  /** Bytes that all streams together may hold beyond the minimum of each. */
+  /** Memory budget shared by all streams, in addition to each stream's minimum. */
   streamBudgetBytes: 64 * mib,
-  /** The part of that budget that any stream may take; the rest is for readers that have proved fast. */
+  /** The share of `streamBudgetBytes` open to any stream. The rest is reserved for readers that have proved fast. */
   unprovenBudgetBytes: 32 * mib,
-  /** Size of a download's first read; it doubles as the client takes the bytes. */
+  /** Size of a download's first read. Reads double as the client consumes them. */
   firstReadBytes: 64 * kib,
   /**
-   * Largest read until the client has taken `provenReaderBytes`, more
-   * than sockets and windows hold; from then on it is `readBytesMax`.
+   * Largest read until the client has consumed `provenReaderBytes`, which is more than sockets and windows can buffer.
+   * After that the limit is `readBytesMax`.
    */
   unprovenReadBytesMax: 256 * kib,
   provenReaderBytes: 16 * mib,
   /**
-   * Size of the pieces that uploads hand to the store: the first, the largest of a single upload, and
-   * the largest beside other uploads, so that they do not delay other calls. Each upload has two pieces.
-   * The first has room for `streamWindowBytes`: what waits elsewhere keeps all that its socket read with it.
+   * Size of the buffers that an upload passes to the store: initially, at most, and at most while other uploads run, so
+   * as not to delay other calls. Each upload has two. The initial size covers `streamWindowBytes`, since data left
+   * waiting elsewhere would pin the whole socket buffer that it arrived in.
    */
   uploadBatchBytesMin: 64 * kib,
   uploadBatchBytesMax: mib,
   uploadBatchBytesBesideMax: 256 * kib,
-  /** Memory of bodies that a thread keeps for the next ones. */
+  /** Idle body buffers pooled per thread. */
   bufferPoolBytesMax: 4 * mib,
-  /** A piece of a body that is not taken or not sent for this long counts as stalled: the memory held for it is freed. */
+  /** A transfer is stalled if one piece is not consumed or sent for this long. Its buffers are then freed. */
   stalledPieceMilliseconds: 1000,
-  /** Runs of bytes that are held as they came. Of further ones, those up to `copiedRunBytesMax` are copied into blocks. */
+  /** Received fragments kept without copying. Further ones up to `copiedRunBytesMax` are copied into larger blocks. */
   uncopiedRunsCountMax: 16,
   copiedRunBytesMax: kib,
   copiedRunsBlockBytes: 16 * kib,

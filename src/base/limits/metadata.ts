@@ -1,64 +1,59 @@
-// The metadata and its engines. `raft.ts` has the limits of Raft.
+// Limits of the metadata store and its engines. Those of Raft are in `raft.ts`.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const metadataLimits = {
-  /** Bytes of a key of the metadata: room for a path of a tree and a prefix. */
+  /** Longest metadata key: enough for a tree path and a prefix. */
   kvKeyBytesMax: 8 * kib,
-  /** Compares, operations of one branch, and bytes in one transaction of the metadata. etcd accepts no more. */
+  /** Compares, operations per branch, and bytes per metadata transaction. These are etcd's limits. */
   kvOperationsCountMax: 128,
   kvTxnBytesMax: mib + 512 * kib,
-  /**
-   * Bytes that each compare and operation counts for besides its keys and
-   * values: more than etcd needs for the rest of it, prefixes included.
-   */
+  /** Overhead charged per compare or operation, on top of its keys and values. Exceeds etcd's, including the prefix. */
   kvOperationBytes: 96,
-  /** Keys that one delete may remove: they form one batch. */
+  /** Keys that one delete may remove, since they form one write batch. */
   kvDeletedCountMax: 10_000,
   /**
-   * Keys of one page of a range, and the bytes of keys and values after which a page
-   * ends. With the last value, which may exceed that, a page still fits `responseBytesMax`.
+   * A page of a range read ends at this many keys, or after this many bytes. The last value may exceed that, but the
+   * page still fits `responseBytesMax`.
    */
   kvPageCountMax: 1000,
   kvPageBytesMax: mib,
-  /** Least time for which earlier revisions of the metadata can be read; it may be up to twice as long. */
+  /** Old metadata revisions stay readable for at least this long, and at most twice as long. */
   kvHistoryMilliseconds: 600_000,
-  /** Pause before those who watch keys are told how far they are. Far below `kvHistoryMilliseconds`. */
+  /** Interval of progress notifications to watchers. Far below `kvHistoryMilliseconds`. */
   watchProgressMilliseconds: 60_000,
-  /** Pause before rows are read again whose changes could not be followed. */
+  /** Delay before rows are reloaded after their watch has failed. */
   followRetryMilliseconds: 1000,
-  /** Prefix of all keys in etcd. */
+  /** Longest prefix for Cairn's keys in etcd. */
   etcdPrefixBytesMax: 32,
-  /**
-   * How long etcd may take to answer a ping. Pings are as frequent as for any server, since etcd objects to more than one in 5 s.
-   */
+  /** Ping timeout for etcd. The ping interval is the usual one, since etcd rejects more than one ping in 5 s. */
   etcdPingMillisecondsMax: 4000,
-  /** Time for one attempt of a call to etcd, which itself gives up after 7 s, and for all attempts of a call together. */
+  /** Timeout of one etcd request (etcd itself gives up after 7 s), and of a call including its retries. */
   etcdAttemptMillisecondsMax: 8000,
   etcdCallMillisecondsMax: 20_000,
-  /** Pauses between attempts, and before a watch that has lost its connection continues; they double. */
+  /** Backoff between retries, and before a disconnected watch resumes. */
   kvRetryMilliseconds: { first: 20, most: 1000 },
-  /** Time for a request for a member's status, for which other calls wait. */
+  /** Timeout of a status request to an etcd member, which blocks other calls. */
   etcdStatusMillisecondsMax: 2000,
   /**
-   * Largest page accepted from etcd, which has no limit of its own. There
-   * is room for `kvPageBytesMax`; larger pages are fetched in parts.
+   * Largest page accepted from etcd, which has no limit of its own. Covers `kvPageBytesMax`; larger pages are fetched
+   * in several requests.
    */
   etcdPageBytesMax: 4 * mib,
-  /** Largest answer to a transaction: as many full pages as it can have ranges. */
-  etcdAnswerBytesMax: 320 * mib,
-  /** Longest transaction as text, whose bytes may be in Base64. */
+  /** Largest transaction response from etcd: a full page for every range that it may contain. */
+  etcdResponseBytesMax: 320 * mib,
+  /** Largest transaction in text form, where bytes may be Base64. */
   kvInputBytesMax: 4 * mib,
-  /** Rows that are read without a thread, if the disk is fast enough. */
+  /** Rows read synchronously instead of on the thread pool, if the disk is fast enough. */
   promptRowsCountMax: 16,
-  /** Values read at once; each may be as large as a transaction. */
+  /** Values per database read. Each may be as large as a transaction. */
   kvValuesReadCountMax: 32,
-  /** Raft entries without a change that are applied before the index of the last one is written. */
+  /** Raft entries that change nothing and are applied before the applied index is persisted. */
   kvUnwrittenEntriesMax: 1024,
-  /** Bytes of transactions that wait to become durable; beyond it further ones are refused. */
+  /** Bytes of transactions queued for commit. Further ones are refused. */
   kvQueueBytesMax: 64 * mib,
-  /** Transactions that become durable together. The count or the bytes reached first end the batch. */
+  /** Transactions and bytes per group commit. A batch is full when it reaches either. */
   kvBatchCountMax: 1024,
   kvBatchBytesMax: 8 * mib,
 } as const;

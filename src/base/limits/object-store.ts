@@ -1,39 +1,39 @@
-// Object stores.
+// Limits of the object store client.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
-export const objectsLimits = {
-  /** Most bytes of an object that are read at once. */
+export const objectStoreLimits = {
+  /** Largest single read from an object. */
   objectReadBytesMax: 64 * mib,
-  /** Longest answer that is not an object: a page of a list. */
+  /** Largest response that is not object data, such as a page of a listing. */
   objectResponseBytesMax: 8 * mib,
-  /** Connections to an object store, and further ones for large objects, which would keep small ones waiting. */
+  /** Connections to an object store, and a separate pool for large objects, so that they do not block small ones. */
   objectConnectionsCountMax: 64,
   objectPartConnectionsCountMax: 16,
-  /** Calls under way, most of which wait for a connection; further ones are refused. */
+  /** Calls in flight, including those queued for a connection. Further ones are refused. */
   objectCallsCountMax: 16_384,
-  /** How long a failed call is tried again, and a second more for each MiB that it sends. So much more may a long answer take, too. */
+  /** How long a failing call is retried, and the extra time per MiB that it sends or receives. */
   objectCallMillisecondsMax: 20_000,
   objectMillisecondsPerMebibyte: 1000,
-  /** Silence after which an attempt is given up; it doubles, so that a server that is always slow is heard out in the end. */
+  /** Inactivity timeout of one attempt. It doubles, so that a consistently slow server eventually succeeds. */
   objectSilenceMilliseconds: { first: 4000, most: 16_000 },
-  /** Pauses between attempts; they double. */
+  /** Backoff between attempts. */
   objectRetryMilliseconds: { first: 50, most: 4000 },
-  /** Objects up to this size are sent in one piece, and larger ones in parts of at least this size, of which S3 takes so many. */
+  /** Larger objects use a multipart upload, with parts of at least this size, and at most S3's limit of parts. */
   objectPartBytes: 16 * mib,
   objectPartsCountMax: 10_000,
-  /** Parts of one object that are sent at once. */
+  /** Concurrent part uploads per object. */
   objectPartsConcurrencyMax: 4,
-  /** Objects that one request deletes. */
+  /** Objects per delete request. */
   objectDeleteBatchCountMax: 1000,
-  /** An object store refuses requests from clocks that are wrong by a quarter of an hour. The client's is set right from here on. */
+  /** The client compensates for clock skew above this. Object stores reject requests that are 15 minutes off. */
   objectClockSkewMilliseconds: 60_000,
-  /** Keys that end are replaced so long before. If that fails, it is tried again after a pause. */
+  /** Temporary credentials are renewed this long before they expire. A failed renewal is retried at this interval. */
   objectKeysRenewedMilliseconds: 5 * 60_000,
   objectKeysRetryMilliseconds: 10_000,
-  /** Length of a folder of a bucket: S3 takes 1,024 bytes for a whole name. */
+  /** Longest key prefix in a bucket. S3 allows 1,024 bytes for the whole key. */
   objectFolderBytesMax: 512,
-  /** Characters of a server's message that an error repeats. */
+  /** Characters of the object store's message that are quoted in an error. */
   objectMessageCharactersMax: 300,
 } as const;

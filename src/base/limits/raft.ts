@@ -1,14 +1,14 @@
-// A Raft node and its group.
+// Limits of Raft.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const raftLimits = {
-  /** Data of one Raft proposal: room for the largest transaction on metadata and its envelope. */
+  /** Largest proposal: the largest metadata transaction plus framing. */
   raftProposalBytesMax: 2 * mib,
   /** Bytes of entries in one message between Raft nodes. */
   raftMessageBytesMax: mib,
-  /** Messages, and bytes of entries, on their way to one Raft node. */
+  /** Append messages, and bytes of entries, in flight to one follower. */
   raftInflightMessagesMax: 64,
   raftInflightBytesMax: 16 * mib,
   /** Bytes of uncommitted entries, and of unapplied ones, at which a leader refuses proposals. */
@@ -16,47 +16,49 @@ export const raftLimits = {
   raftUnappliedBytesMax: 128 * mib,
   /** Bytes of entries applied in one batch. */
   raftApplyBytesMax: 4 * mib,
-  /** Reads that wait until a Raft leader is confirmed; proposals and reads that wait on one node. */
+  /** Reads waiting for the leader to confirm its leadership; pending proposals and reads per node. */
   raftWaitingReadsMax: 4096,
   raftRequestsMax: 16_384,
-  /** Rows of a snapshot read at once, and bytes written at once when a snapshot is loaded. */
+  /** Rows per read when a snapshot is written, and bytes per write batch when one is loaded. */
   snapshotRowsReadCountMax: 256,
   snapshotBatchBytesMax: mib,
-  /** Longest key or value in a snapshot: room for the largest transaction. */
+  /** Longest key or value in a snapshot: enough for the largest transaction. */
   snapshotRowBytesMax: 4 * mib,
-  /** Bytes of messages that wait to be sent to one node of a group; more are dropped. */
+  /** Bytes of messages queued for one peer. Further messages are dropped. */
   raftPeerQueueBytesMax: 32 * mib,
-  /** Pause before a broken connection to a node is opened again; silence after which a connection counts as broken. */
+  /** Delay before reconnecting to a peer, and the inactivity after which a connection counts as broken. */
   raftReconnectMilliseconds: 100,
   raftSilenceMilliseconds: 3000,
-  /** Bytes of one part of a snapshot that is sent. */
+  /** Size of the chunks in which a snapshot is sent. */
   raftSnapshotPartBytes: 256 * kib,
-  /** One tick of a node's clock; fewest ticks of silence before an election; ticks between heartbeats. */
+  /** Tick length, minimum election timeout, and heartbeat interval. */
   raftTickMilliseconds: 50,
   raftElectionTicks: 20,
   raftHeartbeatTicks: 2,
-  /** Ticks without a leader after which a node reports that it may miss changes: elections take fewer. */
+  /** Ticks without a leader after which a node reports that it may be missing changes. Longer than an election. */
   raftCutOffTicks: 60,
-  /** A node without a leader names the voters that it has not heard for this long, which is longer than an election timeout. */
+  /** A leaderless node reports the voters that it has not heard from for this long. Exceeds the election timeout. */
   raftSilentPeerMilliseconds: 2500,
-  /** Ticks after which an unanswered proposal or read is given up, and after which a read asks the leader again. */
+  /** Timeout of a proposal or read, and the interval at which a read resends its ReadIndex request. */
   raftRequestTicks: 200,
   raftReadRetryTicks: 10,
-  /** Time for a call to the leader, with all attempts; the pause between two attempts. */
+  /** Timeout of a call to the leader, including retries, and the delay between attempts. */
   raftCallMillisecondsMax: 10_000,
   raftRetryMilliseconds: 20,
-  /** Pause between attempts to found or to join a group; time in which a node must answer the first message. */
+  /** Retry interval for bootstrapping or joining a group, and the timeout of the handshake with a peer. */
   raftJoinMilliseconds: 200,
   raftHelloMillisecondsMax: 1000,
-  /** How often a node without a leader looks for members at other addresses, and one that has moved reports it. */
+  /**
+   * How often a leaderless node searches for members at other addresses, and a moved node announces its new address.
+   */
   raftAddressMilliseconds: 500,
-  /** Entries by which a node may lag when it becomes a voter. */
+  /** Entries by which a learner may lag and still be promoted to voter. */
   raftVoterLagMax: 1000,
-  /** Largest message between nodes: room for the largest entry and what accompanies it. */
+  /** Largest message between nodes: the largest entry plus framing. */
   raftPeerMessageBytesMax: 8 * mib,
   /** Size of a segment of the Raft log. Space is freed by whole segments. */
   raftSegmentBytesTarget: 8 * mib,
-  /** Bytes of applied entries that the Raft log keeps after a compaction, and at most while snapshots are fetched. */
+  /** Bytes of applied entries retained after log compaction, and the maximum while followers are fetching snapshots. */
   raftLogKeptBytes: 16 * mib,
   raftLogPinnedBytesMax: 256 * mib,
 } as const;

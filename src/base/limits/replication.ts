@@ -1,45 +1,48 @@
-// Copies of blobs on several nodes.
+// Limits of blob replication.
 
 export const replicationLimits = {
-  /** How long a node that did not answer is left alone; the pause doubles. What others store meanwhile it has to fetch when it is back. */
+  /** Backoff before an unresponsive node is tried again. It must later backfill the writes that it missed. */
   nodeRestMilliseconds: { first: 250, most: 2000 },
-  /** How long the other copies of a stream wait for one that takes no more bytes. */
+  /** How long a streamed write waits for one stalled replica before the others continue without it. */
   copyStallMillisecondsMax: 3000,
-  /** How long an answer waits for the last copies after a majority is durable. */
+  /** Once a quorum is durable, a write waits as long again for the remaining replicas, within these bounds. */
   replicaTimeoutMilliseconds: { least: 200, most: 5000 },
-  /** How long a node waits to hear of a placement that others know already. */
+  /** How long a node waits to receive a placement that other nodes already have. */
   placementLagMilliseconds: 1000,
   /**
-   * Blobs of a group that nodes compare at once, and copies that a node makes at once, of all groups together. Small blobs up to so many
-   * bytes count as one.
+   * Blobs of a partition compared per step, and concurrent copies per node across all partitions. Small blobs are
+   * batched into one copy of up to `copiedTogetherBytesMax`.
    */
   comparisonWindowCountMax: 1000,
   copiesConcurrencyMax: 8,
   copiedTogetherBytesMax: 1024 * 1024,
-  /** With less free space than this beyond the announced size, a node has another one take in a stream that has no digest. */
+  /** A node forwards an upload without a digest to another node if storing it would leave less free space than this. */
   takeInFreeBytesMin: 64 * 1024 * 1024,
-  /** Bytes in a message of a blob that a node with a full disk passes on: half of what any RPC accepts. */
+  /** Payload per message when a full node forwards a blob: half of what every RPC accepts. */
   takenBlobPieceBytesMax: 128 * 1024,
-  /** Notes that one node sends another at once: together they fit into a message, however long they are. */
+  /** Key records per message between nodes. They fit even at their maximum length. */
   keyRecordsMoveBatchCountMax: 128,
-  /** Groups that a node fills or leaves at once; the pause after one of them has failed; and that of all, when the disk is full. */
+  /** Concurrent backfills and hand-offs per node; backoff after one fails; backoff of all while the disk is full. */
   partitionMovesConcurrencyMax: 8,
   moveRetryMilliseconds: { first: 500, most: 5000 },
   freeSpaceRetryMilliseconds: { first: 2000, most: 30_000 },
-  /** How soon a throttled move notices another rate. */
+  /** How quickly a throttled move picks up a changed rate limit. */
   rateLimiterCheckMilliseconds: 1000,
-  /** Pause between checks whether the store has damaged copies, and before a node tries again those that no replica could repair. */
+  /** How often a node checks for damaged replicas, and the backoff for those that no other replica could repair. */
   damageCheckMilliseconds: 1000,
   damageRetryMilliseconds: { first: 5000, most: 600_000 },
-  /** Pauses between changes of the placement, and between looks whether one is due. */
+  /** Pause between placement updates, and the interval of the check whether one is due. */
   placementStepMilliseconds: 50,
   placementCheckMilliseconds: 1000,
-  /** Reports of nodes that go into one change of the placement, and groups that nodes begin to join by it. */
+  /** Move reports applied per placement update, and partition moves started by one. */
   moveReportsPerChangeCountMax: 30,
   joinsPerChangeCountMax: 24,
-  /** Lost groups that one change of the placement gives up. */
+  /** Lost partitions abandoned per placement update. */
   lossesPerChangeCountMax: 3,
-  /** A node compares each of its groups with the others' about as often, and looks at one at least in so much time. */
+  /**
+   * Anti-entropy: approximate period in which a node compares each of its partitions with the other replicas, and the
+   * longest pause between two partitions.
+   */
   antiEntropyMilliseconds: 7 * 24 * 3600 * 1000,
   antiEntropyPauseMillisecondsMax: 3600 * 1000,
   /**
@@ -48,28 +51,32 @@ export const replicationLimits = {
    */
   tombstonesPerShardCount: { usually: 1024, whileStale: 16_384 },
   tombstoneReadsConcurrencyMax: 64,
-  /** Pause between increments of a store's generation while the store changes, and how long a node that stops tries the last one. */
+  /**
+   * Interval at which a changing store increments its generation, and the timeout of the last increment at shutdown.
+   */
   generationMilliseconds: 1000,
   generationCloseMillisecondsMax: 1000,
-  /** Pause between looks for blobs that a node has from before it joined, and that belong to others. */
+  /** Interval of the scan for stray blobs: those that a node stored before it joined and that belong on other nodes. */
   strayScanMilliseconds: 60_000,
   /**
-   * Sweeps whose parts a node hides at once, and how long it does when it does not hear of their end. Who would rely on such a part
-   * waits for so long, and then takes it for missing.
+   * Two-phase deletes that a node may have prepared concurrently, and how long it hides their blobs if no commit or
+   * abort arrives. A request that relies on such a blob waits for the third limit, then treats it as missing.
    */
   pendingDeletesCountMax: 64,
   pendingDeleteMilliseconds: 60_000,
   pendingDeleteWaitMilliseconds: 2000,
-  /** Clients at once that hold parts with all nodes: each takes up a call to every other node, of which a connection has few. */
+  /**
+   * Concurrent cluster-wide holds. Each keeps a call open to every other node, and a connection allows only so many.
+   */
   holdsSharedCountMax: 64,
-  /** How long a client that begins to hold parts waits until all nodes know. */
+  /** How long a new hold waits for all nodes to acknowledge it. */
   holdSharedMillisecondsMax: 1000,
-  /** How often the nodes of a cache tell each other which blobs were read, and how many at a time. */
+  /** How often the nodes of a cache report reads to each other for LRU eviction, and blobs per report. */
   readReportMilliseconds: 10_000,
   readReportCountMax: 16_384,
-  /** A read counts as slow after so many times what is usual, within these bounds. */
+  /** A read is hedged once it takes `factor` times the usual latency, within these bounds. */
   hedgeMilliseconds: { factor: 4, least: 20, most: 1000 },
-  /** Second reads of what is slow: at most these at once, and then one for so many reads. */
+  /** Token bucket for hedged reads: its capacity, and the number of reads that earn one token. */
   hedgesCountMax: 10,
   readsPerHedge: 20,
 } as const;

@@ -1,35 +1,35 @@
-// RPCs, and the lane.
+// Limits of RPCs and the RPC fast path.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const rpcLimits = {
-  /** Bytes of blobs that the server accepts in one BatchWrite; our own client sends less. */
+  /** Bytes of blobs that the server accepts per BatchWrite. Cairn's own client sends less. */
   batchWriteAcceptedBytesMax: 16 * mib,
-  /** Blobs of one batch that are read at once. */
+  /** Concurrent blob reads per batch. */
   batchConcurrencyMax: 64,
-  /** Digests looked up in one turn of the event loop, so that other requests run in between. */
+  /** Digests looked up per event loop turn, so that other requests can run in between. */
   lookupSliceCountMax: 1024,
-  /** Bytes of a request on the lane that wait to be processed, at which its sender is paused. */
+  /** Unprocessed bytes of a fast path request at which its sender is paused. */
   fastPathHeldBytesMax: 32 * kib,
-  /** Bytes that all RPCs together hold for messages that must be complete, and for answers assembled from blobs. */
+  /** Memory budget shared by all RPCs, for fully buffered messages and for responses assembled from blobs. */
   messageBudgetBytes: 256 * mib,
-  /** Messages of these sizes are assembled in reusable memory, of which at most `fastPathPoolBytesMax` is kept unused. */
+  /** Messages in this size range use pooled buffers. The pool keeps at most `fastPathPoolBytesMax` idle. */
   fastPathPooledBufferBytesMin: 64 * kib,
   fastPathPooledBufferBytesMax: 4 * mib + 512 * kib,
   fastPathPoolBytesMax: 18 * mib,
   /**
-   * Answers up to this size are copied behind the head of their envelope,
-   * into buffers of which at most `fastPathPoolCountMax` are kept unused.
+   * Responses up to this size are copied into one buffer with their envelope header. The pool keeps at most
+   * `fastPathPoolCountMax` such buffers idle.
    */
   fastPathCopiedBytesMax: 16 * kib,
   fastPathPoolCountMax: 256,
   /** Payload of one Download message. */
   downloadMessageBytesMax: 256 * kib,
-  /** Longest deadline a caller may set: Node's timers allow no more. */
+  /** Longest deadline that a caller may set: the limit of Node's timers. */
   callMillisecondsMax: 2 ** 31 - 1,
-  /** How often a call that works for long tells how far it has come. */
+  /** Interval of progress reports from a long-running call. */
   progressReportMilliseconds: 1000,
-  /** Characters of an error message about one item of a batch. */
+  /** Longest error message for one item of a batch. */
   itemMessageCharactersMax: 96,
 } as const;

@@ -1,29 +1,29 @@
-// How the store looks at old blobs.
+// Limits of scrubbing: rereading stored blobs to detect corruption.
 
 const second = 1000;
 const minute = 60 * second;
 const day = 24 * 60 * minute;
 
 export const scrubLimits = {
-  /** Every blob is read again after about this time, in steps spread over it. */
+  /** Approximate period in which every blob is scrubbed once. The work is spread over it. */
   scrubRoundMilliseconds: 28 * day,
-  /** A start has other things to do first. */
+  /** Delay from startup to the first scrub step. */
   scrubDelayMilliseconds: minute,
-  /** In the background a scrub reads at most so fast, and has its part of the time for all such work. */
+  /** Rate limit of the background scrub, which is also subject to `backgroundTimeDivisor`. */
   scrubBytesPerSecondMax: 32 * 1024 * 1024,
-  /** Shorter pauses than this are saved up. */
+  /** Shorter pauses are accumulated into one. */
   scrubPauseMillisecondsMin: 50,
-  /** Time for which a scrub at full speed may keep others from their turn. */
+  /** Longest time that a full-speed scrub runs without yielding the event loop. */
   scrubTurnMillisecondsMax: 5,
-  /** Blobs that are read at the same time when somebody waits for the scrub, and those that are listed in one step. */
+  /** Concurrent blob reads of an on-demand scrub, and blobs listed per step. */
   scrubConcurrencyMax: 8,
   scrubListCountMax: 100,
-  /** How often it is written down where a scrub has come to: after a crash so much is read again. */
+  /** Interval of scrub checkpoints. A crash repeats at most this much work. */
   scrubSaveMilliseconds: 5 * minute,
-  /** Length of the file that says so. */
+  /** Largest scrub checkpoint file. */
   scrubFileBytesMax: 16 * 1024,
-  /** Blobs that cannot be read and are logged one by one, in each part of the store. */
+  /** Unreadable blobs that are logged individually, per shard of the store. */
   scrubUnreadableLoggedCountMax: 10,
-  /** Damaged stretches that are told of one blob. */
+  /** Damaged ranges reported per blob. */
   damagedRangesCountMax: 100,
 } as const;

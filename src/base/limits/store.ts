@@ -1,114 +1,109 @@
-// The store on disk: blobs, the log, the table of rows, reads.
+// Limits of the local store: blobs, the log, the blob table and reads.
 
 const kib = 1024;
 const mib = 1024 * kib;
 const gib = 1024 * mib;
 
 export const storeLimits = {
-  /** Largest blob. Larger files are made of chunks. */
+  /** Largest blob. Larger files are split into chunks. */
   blobBytesMax: 1024 * gib,
   /** Checksummed unit of stored bytes. */
   blockBytes: 64 * kib,
-  /** Most bytes that one `BlobHandle.read` may ask for, and so that one reader reads ahead. */
+  /** Largest `BlobHandle.read`, and therefore the most that one reader reads ahead. */
   readBytesMax: mib,
-  /** Blobs up to this many bytes are records of the log; larger ones have files of their own. */
+  /** Blobs up to this size are records in the log; each larger blob gets its own file. */
   packedBlobBytesMax: 64 * kib,
-  /** Entries of a large blob's checksum table that a reader fetches at once: enough for 256 MiB, 16 KiB of memory. */
+  /** Entries per page of a large blob's checksum table. A page covers 256 MiB and takes 16 KiB of memory. */
   checksumPageBlocks: 4096,
-  /** Such pages kept for one open blob. A table with no more pages is fetched as a whole. */
+  /** Checksum pages cached per open blob. A table that fits is read whole. */
   checksumPagesCountMax: 8,
   /**
-   * Pieces of a block whose checksums are remembered, so that a range
-   * need not read and check its first and last block as a whole.
+   * Granularity of cached sub-block checksums, so that a range read need not verify all of its first and last block.
    */
   blockPieceBytes: 4 * kib,
-  /** Files of large blobs that a thread keeps open for later readers, and memory for their checksums. */
+  /** Open files of large blobs cached per thread, and memory for their checksums. */
   openLargeFilesCountMax: 256,
   openLargeFilesBytesMax: 64 * mib,
-  /** Time after which such a file is closed if nobody reads it. */
+  /** Idle time after which a cached file is closed. */
   openLargeFileIdleMilliseconds: 60_000,
-  /** Bytes that one write buffers between two pieces of its source. At least `packedBlobBytesMax`. */
+  /** Spool buffer of one write. At least `packedBlobBytesMax`. */
   spoolBufferBytes: 64 * kib,
   /**
-   * Pieces of a large blob of at least this size are written as they come; smaller ones are gathered up to `spoolBufferBytes`.
+   * Pieces of a large blob from this size are written directly. Smaller ones are coalesced up to `spoolBufferBytes`.
    */
   spoolBufferedBytesMax: 32 * kib,
-  /** Bytes of a large blob that are written before a sync starts beside the writing. */
+  /** Bytes of a large blob written before a background sync starts. */
   syncAheadBytes: 16 * mib,
-  /** Length of the CAIRN file of a data directory. */
+  /** Largest CAIRN file in a data directory. */
   storeFileBytesMax: 4096,
-  /** Bytes of the saved table written or read in one step. */
+  /** Bytes of the blob table's checkpoint written or read per step. */
   tablePieceBytesMax: mib,
-  /** Bytes of records that one group commit writes. */
+  /** Bytes per group commit. */
   groupCommitBytesMax: 4 * mib,
-  /** Records that one group commit writes, so that the work for them in one turn of the event loop stays short. */
+  /** Records per group commit, which bounds the work in one event loop turn. */
   groupCommitRecordsCountMax: 384,
-  /** Bytes of records that wait for a group commit; further appends wait for room. */
+  /** Bytes queued for group commit. Further appends wait (backpressure). */
   appendQueueBytesMax: 64 * mib,
-  /** Appends that wait for room and may continue in one turn of the event loop. */
+  /** Blocked appends that are woken per event loop turn. */
   appendersLetInCountMax: 64,
-  /**
-   * Small blobs that all calls of `writeMany` together hash and queue in one
-   * turn of the event loop. The count or the bytes reached first end the turn.
-   */
+  /** Small blobs, and bytes, that all `writeMany` calls together hash and queue per event loop turn. */
   writeSliceCountMax: 256,
   writeSliceBytesMax: mib,
-  /**
-   * Payloads up to this size are copied next to the heads of their records
-   * before they are written; larger ones are written from where they are.
-   */
+  /** Payloads up to this size are copied next to their record headers before the write. Larger ones are not copied. */
   coalescedPayloadBytesMax: 8 * kib,
-  /** Bytes of waiting records at which an append is refused that has not waited for room. */
+  /** Hard limit of the append queue: an append that skipped the backpressure is refused above this. */
   appendQueueBytesRefused: 256 * mib,
-  /** Largest meta and largest payload of a record. */
+  /** Largest metadata and largest payload of a log record. */
   recordMetaBytesMax: 4 * kib,
   recordPayloadBytesMax: 256 * mib,
-  /** Bytes that a scan of the log holds at a time. At least a record's header, meta and largest block table. */
+  /** Buffer of a log scan. Must fit a record's header, metadata and largest block table. */
   scanWindowBytes: mib,
-  /** Most bytes that opening a record reads at once, before its length is known. */
+  /** A record up to this size is opened with a single read. */
   recordFirstReadBytesMax: 136 * kib,
-  /** The same for a record that is longer than that. */
+  /** Size of the first read of a longer record. */
   recordHeadReadBytes: 4 * kib,
-  /** A read up to this size may block the event loop instead of using a thread: a record with a small blob. */
+  /** Largest read that may be synchronous instead of using the thread pool: a record with a small blob. */
   promptReadBytesMax: 68 * kib,
-  /** Size of the reusable buffers for small reads of that kind, and how many are kept unused. */
+  /** Size of the pooled buffers for small synchronous reads, and how many are kept idle. */
   pooledRecordBytes: 17 * kib,
   pooledRecordsCountMax: 64,
-  /** Time that such a read saves, besides the copying, which takes a thread as long; and the most time that it is charged for. */
+  /** Least credit that a synchronous read earns: the cost of a thread pool hand-off. See `lib/log/prompt-reads.ts`. */
   promptReadWorthMicroseconds: 20,
-  /** Over how many reads that were handed to a thread it is measured whether that takes longer now. */
+  /** Window of the moving average of the measured hand-off cost, in reads. */
   promptReadHandOversCount: 16,
+  /** Assumed copy speed. A synchronous read is credited its copy time, which the pool would spend too. */
   promptReadCopiedBytesPerMicrosecond: 4 * kib,
+  /** Most that one slow synchronous read is charged. */
   promptReadChargeMillisecondsMax: 5,
-  /** After a read that took longer, the system is asked whether the thread waited for a processor. */
+  /** After a slower synchronous read, the OS is queried for time spent waiting for a CPU, which is not charged. */
   promptReadSlowMicroseconds: 200,
-  /** Most credit that such reads can save up, and how long none is made once the credit is used up. */
+  /** Most credit that synchronous reads can accumulate, and the range of the pause when it runs out. */
   promptReadCreditMillisecondsMax: 20,
   promptReadPauseMillisecondsMin: 10,
   promptReadPauseMillisecondsMax: 1000,
   /**
-   * How long a write from another thread than the store's goes on before it asks to be told when another write stores its blob.
+   * A write on a worker thread that lasts this long subscribes to be notified if another write stores the same blob.
    */
   sharedStoredPollMilliseconds: 50,
-  /** Segments that a thread other than the log's keeps open for reading. */
+  /** Segments that each worker thread keeps open for reading. */
   sharedSegmentsCountMax: 256,
-  /** For larger blobs the parents of their trees are kept in files. For others they are computed for every slice. */
+  /** Larger blobs get an outboard file with their hash tree's parent nodes. Smaller ones recompute them per slice. */
   outboardlessBlobBytesMax: mib,
-  /** Blobs that a thread reads at the same time to make such files, and to compute parents for single slices. */
+  /** Blobs hashed concurrently per thread: to build outboard files, and to compute parent nodes for a single slice. */
   outboardFilesInFlightCountMax: 2,
   outboardsInMemoryInFlightCountMax: 8,
-  /** Such files that a thread keeps open for later slices. */
+  /** Idle outboard files kept open per thread. */
   idleOutboardsCountMax: 64,
-  /** Bytes that a reader fetches from such a file at once. */
+  /** Size of one read from an outboard file. */
   outboardPageBytes: 8 * kib,
-  /** Parents that may be held in memory where no file can be made: those of a blob of 4 GiB. */
+  /** Largest outboard held in memory when no file can be written: that of a 4 GiB blob. */
   outboardInMemoryBytesMax: 16 * mib,
-  /** Largest note, how many are read in one turn of the event loop, and listed at once. */
+  /** Largest key record, records read per event loop turn, and records per list page. */
   keyRecordBytesMax: 16 * kib,
   keyRecordsPerTurnCountMax: 256,
   keyRecordsListedCountMax: 4096,
-  /** Short notes that each thread remembers, 80 bytes each. */
+  /** Short key records cached per thread, 80 bytes each. */
   recentKeyRecordsCountMax: 65_536,
-  /** Segments whose headers are read at the same time when a log is opened. */
+  /** Segment headers read concurrently when a log is opened. */
   segmentOpensCountMax: 64,
 } as const;

@@ -1,43 +1,43 @@
-// Live streams.
+// Limits of live streams.
 
 const kib = 1024;
 const mib = 1024 * kib;
 
 export const streamsLimits = {
-  /** Bytes of a stream's key, in UTF-8. */
+  /** Longest stream key, in UTF-8. */
   streamKeyBytesMax: 1024,
-  /** Bytes of the name that a publisher gives itself. */
+  /** Longest name by which a publisher identifies itself. */
   publisherNameBytesMax: 64,
-  /** Bytes of a record: an answer that has one, and says where it belongs, still fits `responseBytesMax`. */
+  /** Largest record. A response with one record and its position still fits `responseBytesMax`. */
   streamRecordBytesMax: 3 * mib - 128,
-  /** Memory that a record takes beside its bytes, about. */
+  /** Approximate memory overhead per record. */
   streamRecordHeadBytes: 256,
-  /** Records that are stored together, in one piece: their lengths and times make a row of the metadata. */
+  /** Records and bytes per stored piece. The records' lengths and timestamps form one metadata row. */
   pieceRecordsCountMax: 4096,
   pieceBytesMax: 4 * mib,
-  /** So many small pieces in a row become one. */
+  /** This many consecutive small pieces are merged into one. */
   joinedPiecesCount: 16,
-  /** Memory for what a publisher has sent and what waits to be stored, at which the next records are not read. */
+  /** Backpressure: the server stops reading from a publisher that has this many bytes waiting to be stored. */
   publishedBytesWaitingMax: 4 * mib,
-  /** How long a publisher over plain HTTP may have nothing to say: a day. */
+  /** Idle timeout of a publisher over plain HTTP: a day. */
   publisherSilentMillisecondsMax: 24 * 3600 * 1000,
-  /** Memory for what a client has published and may have to send again, at which it waits. */
+  /** Unacknowledged bytes that a publishing client buffers for resending before it blocks. */
   publishedBytesKeptMax: 16 * mib,
-  /** Calls of a client in a row that fail sooner than after `steadyCallMilliseconds`, and bring a stream no further. */
+  /** A client gives up after this many consecutive calls that fail within `steadyCallMilliseconds` without progress. */
   streamRetriesCountMax: 20,
   steadyCallMilliseconds: 10_000,
-  /** The latest pieces of all streams, which most readers want. */
+  /** Size of the cache of the newest pieces of all streams, which most readers want. */
   recentPiecesBytesMax: 64 * mib,
-  /** A reader who is not further behind shares what it reads with the others. */
+  /** A reader within this many bytes of a stream's end shares the pieces that it loads with other readers. */
   sharedPieceBytesMax: 4 * mib,
-  /** Bytes that one reader is given at once, unless a record is longer. */
+  /** Bytes delivered to a reader per step, unless one record is longer. */
   followedBytesMax: 64 * kib,
-  /** How long other nodes may take to say how many readers they have. */
+  /** Timeout for querying other nodes for their reader counts. */
   readersQueryMillisecondsMax: 1000,
-  /** The time that a stream's bit rate is an average of. */
+  /** Window over which a stream's bit rate is averaged. */
   bitRateMilliseconds: 10_000,
-  /** Pause between searches for streams that are over and have no blob, or were removed and have pieces. */
+  /** Interval of the scan for ended streams that have no blob yet, and for deleted streams that still have pieces. */
   streamSweepMilliseconds: 30_000,
-  /** Pause before a stream is tried again that had no room as a blob. */
+  /** Delay before retrying to store an ended stream as a blob after running out of space. */
   streamBackpressureMilliseconds: 600_000,
 } as const;

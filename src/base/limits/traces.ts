@@ -1,16 +1,16 @@
-// Traces of calls, on their way to a collector.
+// Limits of trace export to an OpenTelemetry collector.
 
 export const tracesLimits = {
-  /** Spans of one call; what it waits for after that is left out. */
+  /** Spans per call. Further ones are dropped. */
   spansPerCallCountMax: 256,
-  /** Spans that wait to be sent. While no collector takes them, further ones are lost. */
+  /** Spans queued for export. Further ones are dropped. */
   spansWaitingCountMax: 8192,
   spansPerRequestCountMax: 512,
-  /** How long spans wait for others, and how long a collector may take to answer, unless variables say otherwise. */
+  /** Batching delay and export timeout, unless environment variables override them. */
   spansDelayMilliseconds: 5000,
-  spansAnswerMilliseconds: 10_000,
-  /** Pauses after failures; they double. */
+  spansExportTimeoutMilliseconds: 10_000,
+  /** Backoff after a failed export. */
   spansRetryMilliseconds: { first: 1000, most: 30_000 },
-  /** Time to send the last ones when the server stops. */
+  /** Timeout of the final export at shutdown. */
   lastSpansMilliseconds: 2000,
 } as const;

@@ -1,38 +1,38 @@
-// Directory trees.
+// Limits of directory trees.
 
 const kib = 1024;
 
 export const treesLimits = {
-  /** Bytes of one name and of a whole path in a tree: what Linux file systems accept. Targets of links are limited like paths. */
+  /** Longest name and longest path in a tree, as on Linux file systems. Link targets have the limit of paths. */
   treeNameBytesMax: 255,
   treePathBytesMax: 4096,
-  /** Bytes of one node of a tree. At most `packedBlobBytesMax` and `batchedBlobBytesMax`: nodes stay small blobs. */
+  /** Largest tree node. At most `packedBlobBytesMax` and `batchedBlobBytesMax`, so that nodes are small blobs. */
   treeNodeBytesMax: 64 * kib,
-  /** Levels of a tree, its leaves included. */
+  /** Height of a tree, including its leaves. */
   treeHeightMax: 32,
-  /** Nodes one reader of a tree keeps decoded. */
-  treeNodesKeptCountMax: 64,
-  /** Nodes that one reader of a tree requests at once, ahead of the items it yields. */
+  /** Decoded nodes cached per tree reader. */
+  treeNodesCachedCountMax: 64,
+  /** Nodes that a tree reader prefetches. */
   treeNodesAheadCountMax: 32,
-  /** Nodes whose position in the tree a client remembers, and fetched nodes it keeps that have not been asked for yet. */
+  /** Nodes whose position in the tree a client caches, and prefetched nodes that it keeps until they are requested. */
   treePlacesKeptCountMax: 16_384,
   treeNodesFetchedCountMax: 128,
-  /** Digests that `treeBlobs` gathers before it yields them. */
+  /** Digests per batch that `treeBlobs` yields. */
   treeBlobsBatchCountMax: 4096,
   /** Characters of a path in an error message. */
   treeMessagePathCharactersMax: 512,
-  /** Digests of missing blobs that CheckTree names. */
+  /** Missing blobs that CheckTree lists. */
   treeMissingCountMax: 1000,
   /** Missing or damaged blobs of one tree whose paths `fsck` looks up. */
   fsckPathsCountMax: 100,
-  /** Trees that are remembered as complete. */
+  /** Size of the cache of trees known to be complete. */
   completeTreesCountMax: 1024,
-  /** Names looked up to find a path in a tree, including those of links on the way. */
+  /** Name lookups to resolve one path in a tree, including those for symbolic links. */
   treePathStepsCountMax: 1024,
   /** Entries of a directory that are listed over plain HTTP. */
   treeListingCountMax: 10_000,
-  /** Files of an archive that are opened, and whose first pieces are read, ahead of the one being sent. */
+  /** Files of an archive that are opened and prefetched ahead of the one being sent. */
   archiveFilesAheadCountMax: 16,
-  /** Small pieces of an archive are gathered up to this size before they are sent. */
+  /** Small pieces of an archive are coalesced up to this size before they are sent. */
   archivePieceBytes: 64 * kib,
 } as const;

@@ -1,5 +1,5 @@
-// Two buffers used in turn, for a reader that has finished with a piece when it asks for the one
-// after the next. Reading into the same memory again is much cheaper than reading into new memory.
+// Double buffering for a reader that is done with piece N when it requests piece N + 2. Reusing memory is much cheaper
+// than reading into fresh memory.
 
 import { limits } from '../limits.js';
 import type { ByteRange } from '../range.js';
@@ -10,8 +10,8 @@ export class BufferPair {
   #done: Buffer | undefined;
 
   /**
-   * Memory for all blocks that a range touches in a blob of this size. Undefined
-   * for a short range: its memory is cheap to allocate, and may outlive the reader.
+   * Returns a buffer for all blocks that the range touches in a blob of this size. Returns undefined for a short range,
+   * whose buffer is cheap to allocate and may outlive the reader.
    */
   scratchFor({ start, end }: ByteRange, size: number): Uint8Array | undefined {
     const length = Math.min(blockEnd(end), size) - blockStart(start);
@@ -25,7 +25,7 @@ export class BufferPair {
     return buffer;
   }
 
-  /** Lets others use the memory. The reader must be done with all pieces. */
+  /** Returns both buffers to the pool. The reader must be done with all pieces. */
   giveBack(): void {
     for (const buffer of [this.#last, this.#done]) if (buffer !== undefined) giveBuffer(buffer);
     this.forget();

@@ -1,4 +1,4 @@
-// How much room there is on the disk of a directory.
+// Total and free space of the file system that holds a directory.
 
 import { statfs } from 'node:fs/promises';
 

@@ -1,16 +1,16 @@
-// Reads a multipart body (RFC 2046, section 5.1) part by part, as its bytes come. At most one piece of the body is held, with the
-// beginning of a part before it, and the next is asked for only when a part needs it. What stands before the first part and behind
-// the last is ignored.
+// A streaming parser for multipart bodies (RFC 2046, section 5.1). It buffers at most one piece of the body, plus the
+// start of a part from the previous piece, and reads on only when a part needs more. The preamble and the epilogue are
+// ignored.
 
 import type { CairnError } from '../errors.js';
 import { limits } from '../limits.js';
 
 export interface Part {
-  /** By lower-case name; of several headers with one name the last. */
+  /** Keyed by lower-case name. If a header is repeated, the last one wins. */
   readonly headers: ReadonlyMap<string, string>;
-  /** All of its bytes, if they are here already and few: callers may hold many such parts at once. */
+  /** The whole content, if it is small and has already arrived. Callers may keep many such parts. */
   readonly whole: Uint8Array | undefined;
-  /** Its bytes. Must be read before the next part is asked for, which skips the rest of this one. */
+  /** The content as a stream. Requesting the next part skips whatever is still unread. */
   readonly body: AsyncIterable<Uint8Array>;
 }
 
@@ -24,13 +24,13 @@ export class MultipartReader {
   readonly #malformed: (how: string) => CairnError;
   /** Ends a part. Its only carriage return is its first byte. */
   readonly #delimiter: Buffer;
-  /** What has come and was not taken. The first delimiter may lack its line break. */
+  /** Received bytes not yet consumed. Starts with a line break, which the first delimiter may lack. */
   #bytes: Buffer = lineBreak;
-  /** The next bytes belong to a part, or to what stands before the first. */
+  /** Whether the next bytes belong to a part or to the preamble. */
   #isInside = true;
   #failure: { readonly error: unknown } | undefined;
 
-  /** `malformed` makes the error for a body that is cut off, or is no multipart body. */
+  /** `malformed` creates the error for a truncated or invalid body. */
   constructor(body: AsyncIterable<Uint8Array>, boundary: string, malformed: (how: string) => CairnError) {
     this.#pieces = body[Symbol.asyncIterator]();
     this.#delimiter = Buffer.from(`\r\n--${boundary}`);
@@ -38,8 +38,8 @@ export class MultipartReader {
   }
 
   /**
-   * Undefined after the last part. Then the body has been read to its end. Calls must not overlap. With `prefersWhole` a part that may
-   * be short waits for one more piece: read as a stream, it costs as much as several whole ones.
+   * Returns the next part, or undefined once the body has been read to its end. Calls must not overlap. With
+   * `prefersWhole`, a part that may be short waits for one more piece, since streaming it costs several times as much.
    */
   async next(prefersWhole = false): Promise<Part | undefined> {
     while (this.#isInside) {
@@ -61,7 +61,7 @@ export class MultipartReader {
     return { headers, whole, body: this.#read(whole) };
   }
 
-  /** To be called when no further part is wanted. Does not wait: the next piece may come late or never. */
+  /** Closes the source without waiting, since its next piece may never arrive. */
   stop(): void {
     this.#pieces.return?.().then(undefined, () => {});
   }
@@ -78,7 +78,9 @@ export class MultipartReader {
     }
   }
 
-  /** Takes the bytes up to the delimiter, and the delimiter. Before that has come, takes what is here; undefined for nothing. */
+  /**
+   * Consumes up to and including the delimiter, or all that cannot be part of one. Undefined if more input is needed.
+   */
   #take(end = this.#bytes.indexOf(this.#delimiter)): Uint8Array | undefined {
     const bytes = this.#bytes;
     if (end >= 0) {
@@ -97,12 +99,12 @@ export class MultipartReader {
   async #more(): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error;
     const { done, value } = await this.#pieces.next().catch((error: unknown) => this.#fail(error));
-    if (done) this.#fail(this.#malformed('it ends before its last part does'));
+    if (done) this.#fail(this.#malformed('it ends in the middle of a part'));
     const piece = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
     this.#bytes = this.#bytes.length === 0 ? piece : Buffer.concat([this.#bytes, piece]);
   }
 
-  /** Whoever reads on gets the same error again. */
+  /** Records the error, so that later reads throw it too. */
   #fail(error: unknown): never {
     this.#failure = { error };
     throw error;
@@ -115,17 +117,17 @@ export class MultipartReader {
       end = this.#bytes.indexOf(headEnd);
     }
     if (end < 0 || end > limits.partHeaderBytesMax) {
-      throw this.#malformed(`the headers of a part have more than ${limits.partHeaderBytesMax} bytes`);
+      throw this.#malformed(`the headers of a part exceed ${limits.partHeaderBytesMax} bytes`);
     }
     const head = this.#bytes.toString('utf8', 0, end);
     this.#bytes = this.#bytes.subarray(end + headEnd.length);
-    // A line that begins with a space goes on with the one before it.
+    // Unfold continuation lines, which start with whitespace.
     const [padding, ...lines] = head.replace(/\r\n(?=[ \t])/g, '').split('\r\n');
-    if (padding!.trim() !== '') throw this.#malformed('something stands behind a boundary');
+    if (padding!.trim() !== '') throw this.#malformed('unexpected text after a boundary');
     const headers = new Map<string, string>();
     for (const line of lines) {
       const colon = line.indexOf(':');
-      if (colon < 1 || /[\r\n]/.test(line)) throw this.#malformed(`${JSON.stringify(line)} is no header`);
+      if (colon < 1 || /[\r\n]/.test(line)) throw this.#malformed(`invalid header ${JSON.stringify(line)}`);
       headers.set(line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim());
     }
     return headers;

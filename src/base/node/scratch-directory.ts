@@ -1,4 +1,4 @@
-// Makes temporary directories for files that last no longer than this process, and that only its user may enter.
+// Creates private temporary directories for files that do not outlive the process.
 
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -6,9 +6,8 @@ import { join, resolve } from 'node:path';
 import { CairnError } from '../errors.js';
 
 /**
- * Makes a directory in `TMPDIR`, else in `/tmp`, else in `lastResort`: services may be
- * started with a `TMPDIR` that no longer exists, and containers may have neither. Places
- * whose paths would be too long are skipped. The caller must remove the directory.
+ * Creates a directory in `TMPDIR`, else in `/tmp`, else in `lastResort`: a service's `TMPDIR` may no longer exist, and
+ * a container may have neither. Skips locations whose path would be too long. The caller must remove it.
  */
 export async function makeScratchDirectory({
   lastResort,
@@ -17,12 +16,12 @@ export async function makeScratchDirectory({
   readonly lastResort?: string;
   readonly pathBytesMax?: number;
 } = {}): Promise<string> {
-  const places = [
-    ...new Set([tmpdir(), '/tmp', lastResort].flatMap((place) => place ?? []).map((place) => resolve(place))),
+  const parents = [
+    ...new Set([tmpdir(), '/tmp', lastResort].flatMap((parent) => parent ?? []).map((parent) => resolve(parent))),
   ];
   let cause: unknown;
-  for (const place of places) {
-    const prefix = join(place, 'cairn-');
+  for (const parent of parents) {
+    const prefix = join(parent, 'cairn-');
     if (Buffer.byteLength(`${prefix}XXXXXX`) > pathBytesMax) continue;
     try {
       return await mkdtemp(prefix);
@@ -30,6 +29,6 @@ export async function makeScratchDirectory({
       cause ??= error;
     }
   }
-  const message = `no temporary directory can be made in ${places.join(' or ')}: set TMPDIR to one with a short name that can be written`;
+  const message = `cannot create a temporary directory in ${parents.join(' or ')}: set TMPDIR to a writable directory with a short path`;
   throw new CairnError('failed_precondition', message, { cause });
 }

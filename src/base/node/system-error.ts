@@ -1,4 +1,4 @@
-// Translates the operating system's errors to our codes. Only an error's code is read, since the messages differ between systems.
+// Maps system errors to Cairn's error codes. Uses only the error's code, since messages differ between systems.
 
 import type { ErrorCode } from '../errors.js';
 
@@ -10,7 +10,7 @@ const codes: Readonly<Record<string, ErrorCode>> = {
   ENFILE: 'overloaded',
 };
 
-/** The system's code, such as `ENOENT`; undefined for any other error. */
+/** Returns the system error code, such as `ENOENT`, or undefined for any other error. */
 export function systemCode(error: unknown): string | undefined {
   const isSystems = error instanceof Error && 'syscall' in error && 'code' in error;
   return isSystems && typeof error.code === 'string' ? error.code : undefined;

@@ -1,5 +1,5 @@
-// Shares each turn of the event loop among all calls that do much work in small
-// steps, so that many of them together make a turn no longer than one would.
+// A budget of work per event loop turn, shared by all long-running calls, so that many concurrent calls block the event
+// loop no longer than one would.
 
 interface Waiting {
   readonly count: number;
@@ -18,8 +18,8 @@ export class TurnBudget {
   }
 
   /**
-   * Asks for `count` units of work. Undefined if the caller may go on at once;
-   * otherwise it may when the promise resolves. First come, first served.
+   * Requests `count` units of work, in FIFO order. Returns undefined if the caller may proceed immediately, and
+   * otherwise a promise to wait for.
    */
   take(count: number): Promise<void> | undefined {
     if (this.#waiting.length === 0 && this.#fits(count)) {

@@ -1,8 +1,8 @@
-// Whole numbers in 8 bytes, the lowest byte first. Each is two halves, since a `BigInt` for each number costs several times as much.
+// Little-endian 64-bit integers, handled as two 32-bit halves because `BigInt` is several times slower.
 
 const half = 2 ** 32;
 
-/** `value` is a safe integer, 0 or more. */
+/** `value` must be a non-negative safe integer. */
 export function writeUint64(target: Buffer, offset: number, value: number): void {
   target.writeUInt32LE(value >>> 0, offset);
   target.writeUInt32LE(Math.floor(value / half), offset + 4);

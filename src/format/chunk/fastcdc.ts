@@ -5,7 +5,7 @@
 
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { wasmIsThere } from '../../base/wasm-module.js';
+import { hasWasm } from '../../base/wasm-module.js';
 import type { Cutter } from './cutter.js';
 import type { GearHash } from './gear-hash.js';
 import { type Halves, maskOfBits, standardGear } from './gear-table.js';
@@ -80,7 +80,7 @@ export class FastCdcCutter implements Cutter {
 }
 
 function createGearHash(): GearHash {
-  return wasmIsThere ? new WasmGearHash(standardGear) : new PlainGearHash(standardGear);
+  return hasWasm ? new WasmGearHash(standardGear) : new PlainGearHash(standardGear);
 }
 
 function even(count: number): number {

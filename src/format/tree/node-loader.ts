@@ -61,7 +61,7 @@ export class NodeLoader {
     }
     this.#kept.delete(hex);
     this.#kept.set(hex, loaded);
-    if (this.#kept.size > limits.treeNodesKeptCountMax) this.#kept.delete(this.#kept.keys().next().value!);
+    if (this.#kept.size > limits.treeNodesCachedCountMax) this.#kept.delete(this.#kept.keys().next().value!);
     return loaded;
   }
 }

@@ -7,7 +7,7 @@ import { ConnectionError, errorCodes } from './protocol.js';
 
 export class FloodBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  #left: number = limits.idleFramesCountMax;
+  #left: number = limits.floodTokensCountMax;
   #countedAt: number;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -24,13 +24,13 @@ export class FloodBudget {
 
   /** To be called for each frame of data that we send. Some peers answer it with a wider window and a ping, to measure. */
   regain(): void {
-    if (this.#left < limits.idleFramesCountMax) this.#left += limits.idleFramesPerAnswerCountMax;
+    if (this.#left < limits.floodTokensCountMax) this.#left += limits.floodTokensPerDataFrame;
   }
 
   #recover(): void {
     const now = this.#clock.monotonic();
-    const recovered = ((now - this.#countedAt) / 1000) * limits.idleFramesPerSecondMax;
+    const recovered = ((now - this.#countedAt) / 1000) * limits.floodTokensPerSecond;
     this.#countedAt = now;
-    this.#left = Math.min(limits.idleFramesCountMax, this.#left + recovered);
+    this.#left = Math.min(limits.floodTokensCountMax, this.#left + recovered);
   }
 }

@@ -15,7 +15,7 @@ import {
   writeUint32,
 } from './protocol.js';
 
-const spares = new BufferPool(limits.frameBufferBytes * limits.frameBuffersSpareCountMax);
+const spares = new BufferPool(limits.frameBufferBytes * limits.frameBufferPoolCountMax);
 
 /** With this a header block says that its encoder's table has no room (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);

@@ -74,7 +74,7 @@ export class Stream implements ServerStream {
     this.#takenBytes += bytes;
     let more = this.#window.take(bytes);
     if (more === 0) return;
-    if (!this.#isWide && this.#takenBytes >= limits.earnedWindowBytes) {
+    if (!this.#isWide && this.#takenBytes >= limits.windowGrowthThresholdBytes) {
       this.#isWide = this.#owner.budget.take(extraWindowBytes, limits.unprovenBudgetBytes);
       if (this.#isWide) more += this.#window.widen(extraWindowBytes);
     }

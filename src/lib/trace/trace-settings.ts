@@ -44,7 +44,7 @@ export function readTraceSettings(variables: Variables): TraceSettings | undefin
     url: readEndpoint(...endpoint),
     headers: readPairs(...(exporter('HEADERS') ?? ['', ''])),
     isCompressed: compression === 'gzip',
-    answerMilliseconds: readMilliseconds(...(exporter('TIMEOUT') ?? ['', `${limits.spansAnswerMilliseconds}`])),
+    answerMilliseconds: readMilliseconds(...(exporter('TIMEOUT') ?? ['', `${limits.spansExportTimeoutMilliseconds}`])),
     delayMilliseconds: readMilliseconds(
       'OTEL_BSP_SCHEDULE_DELAY',
       variables.OTEL_BSP_SCHEDULE_DELAY || `${limits.spansDelayMilliseconds}`,

@@ -117,7 +117,7 @@ function connect(url: string): EtcdConnection {
     pingTimeoutMs: limits.etcdPingMillisecondsMax,
   });
   const transport = (readMaxBytes: number) => createGrpcTransport({ baseUrl: url, sessionManager, readMaxBytes });
-  const any = transport(limits.etcdAnswerBytesMax);
+  const any = transport(limits.etcdResponseBytesMax);
   return {
     url,
     kv: createClient(KV, any),

@@ -12,13 +12,13 @@ describe('Patience', () => {
     const spend = (frames: number) => {
       for (let i = 0; i < frames; i++) patience.spend();
     };
-    spend(limits.idleFramesCountMax);
+    spend(limits.floodTokensCountMax);
     expect(() => spend(1)).toThrow(calm);
     clock.advance(1000);
-    spend(limits.idleFramesPerSecondMax - 1);
+    spend(limits.floodTokensPerSecond - 1);
     expect(() => spend(1)).toThrow(calm);
     clock.advance(1e9);
-    spend(limits.idleFramesCountMax);
-    expect(() => spend(limits.idleFramesCountMax)).toThrow(calm);
+    spend(limits.floodTokensCountMax);
+    expect(() => spend(limits.floodTokensCountMax)).toThrow(calm);
   });
 });

@@ -100,7 +100,7 @@ async function isAnswered(streamId: number): Promise<void> {
 }
 
 const times = (count: number, bytes: Uint8Array) => Buffer.concat(new Array<Uint8Array>(count).fill(bytes));
-const flood = limits.idleFramesCountMax + 10;
+const flood = limits.floodTokensCountMax + 10;
 
 describe('a peer that breaks the rules', () => {
   const open = request(1, { ':path': '/held' }, 0);
@@ -169,7 +169,7 @@ describe('a peer that breaks the rules', () => {
 
 it('lets a peer widen its window and measure the connection at each answer, however fast they come', async () => {
   const measures = frame(ping, 0, 0, new Uint8Array(8));
-  client.send(times(limits.idleFramesCountMax - 1, measures));
+  client.send(times(limits.floodTokensCountMax - 1, measures));
   for (const id of [1, 3, 5, 7]) {
     client.send(request(id));
     await isAnswered(id);
@@ -299,7 +299,7 @@ describe('our windows', () => {
   it('open as bytes are taken, and wider once a stream has earned it, as far as the budget goes', async () => {
     const upload = async (streamId: number) => {
       client.send(request(streamId, {}, 0));
-      const bytes = limits.earnedWindowBytes + limits.streamWindowBytes;
+      const bytes = limits.windowGrowthThresholdBytes + limits.streamWindowBytes;
       for (let sent = 0; sent < bytes; sent += block.length) {
         await expect.poll(() => granted(streamId) + limits.streamWindowBytes - sent).toBeGreaterThan(0);
         client.send(data(streamId, block));

@@ -13,7 +13,7 @@ const span: FinishedSpan = {
   ...{ attributes: { text: 'a', number: 3 }, failure: 'internal' },
 };
 
-const patience: readonly number[] = [limits.spansAnswerMilliseconds, limits.lastSpansMilliseconds];
+const patience: readonly number[] = [limits.spansExportTimeoutMilliseconds, limits.lastSpansMilliseconds];
 
 let collector: TraceCollector;
 /** What was told of trouble: the code of the error, or how many spans were lost when it was over. */
