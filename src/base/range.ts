@@ -21,7 +21,10 @@ export function resolveRange(size: number, start: number | bigint, length: numbe
     throw new CairnError('out_of_range', `start ${first} is outside the blob of ${size} bytes`);
   }
   if (count < 0n || first + count >= uint64End || first + count > BigInt(size)) {
-    throw new CairnError('out_of_range', `${count} bytes from offset ${first} extend outside the blob of ${size} bytes`);
+    throw new CairnError(
+      'out_of_range',
+      `${count} bytes from offset ${first} extend outside the blob of ${size} bytes`,
+    );
   }
   return { start: Number(first), end: Number(first + count) };
 }

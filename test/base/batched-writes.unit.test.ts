@@ -1,4 +1,4 @@
-// Who writes together with others fares as if alone.
+// Batching must not change the result that a caller sees.
 
 import { expect, it } from 'vitest';
 import { BatchedWrites } from '../../src/base/batched-writes.js';
@@ -9,9 +9,9 @@ import { limits } from '../../src/base/limits.js';
 
 const blobOf = (size: number): NamedBlob => ({ digest: toDigest(emptyDigest.hash, size), bytes: new Uint8Array(size) });
 const resultOf = ({ digest }: NamedBlob): WriteResult => ({ digest, existed: false, durability: 'disk' });
-const refusal = new CairnError('no_space', 'no room for this one');
+const refusal = new CairnError('no_space', 'no space for this blob');
 
-it('gives each writer the answers for its own blobs, of which a message has room for some', async () => {
+it('gives each caller its own results, and splits batches at the message limit', async () => {
   const sent: number[] = [];
   const writes = new BatchedWrites(async (blobs) => {
     sent.push(blobs.length);
@@ -29,7 +29,7 @@ it('gives each writer the answers for its own blobs, of which a message has room
   expect(sent).toEqual([4, 1, 1]);
 });
 
-it('goes on until no writer wants an answer', async () => {
+it('cancels a batch only when every caller has canceled', async () => {
   let ended: AbortSignal | undefined;
   const writes = new BatchedWrites((_, signal) => {
     ended = signal;

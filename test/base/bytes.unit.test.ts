@@ -4,14 +4,14 @@ import { itRandom } from '../support/it-random.js';
 import { randomSplit } from '../support/random.js';
 
 describe('concatBytes', () => {
-  it('answers no bytes for no pieces', () => {
+  it('returns an empty array for no pieces', () => {
     expect(concatBytes([])).toEqual(new Uint8Array(0));
   });
-  it('answers the only piece as it is', () => {
+  it('returns a single piece without copying', () => {
     const piece = new Uint8Array(5);
     expect(concatBytes([piece])).toBe(piece);
   });
-  itRandom('joins any split into bytes of their own', 50, (random) => {
+  itRandom('concatenates any split into a new array', 50, (random) => {
     const whole = random.bytes(random.below(2000));
     const pieces = [new Uint8Array(0), ...randomSplit(random, whole, 300), new Uint8Array(0)];
     const joined = concatBytes(pieces);

@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { type Clock, formatTime, sleep, systemClock } from '../../src/base/clock.js';
 
 describe('systemClock', () => {
-  it('tells the time of day', () => {
+  it('returns the wall-clock time', () => {
     expect(Math.abs(systemClock.now() - Date.now())).toBeLessThan(1000);
   });
 
-  it('never goes back', () => {
+  it('is monotonic', () => {
     let last = systemClock.monotonic();
     for (let i = 0; i < 10_000; i++) {
       const now = systemClock.monotonic();
@@ -16,7 +16,7 @@ describe('systemClock', () => {
     }
   });
 
-  it('calls back once, no earlier than asked, later ones later', async () => {
+  it('fires each timer once, in order and never early', async () => {
     const calls: string[] = [];
     const start = systemClock.monotonic();
     await new Promise<void>((resolve) => {
@@ -29,7 +29,7 @@ describe('systemClock', () => {
       setTimeout(() => {}, 200);
     });
     expect(calls).toEqual(['early', 'late']);
-    // Node counts timers in whole milliseconds of its own.
+    // Node rounds timers to whole milliseconds.
     expect(systemClock.monotonic() - start).toBeGreaterThanOrEqual(38);
   });
 
@@ -62,7 +62,7 @@ describe('formatTime', () => {
 });
 
 describe('sleep', () => {
-  it('goes by the clock it is given', async () => {
+  it('uses the given clock', async () => {
     const asked: number[] = [];
     let wake = () => {};
     const clock: Clock = {
@@ -85,7 +85,7 @@ describe('sleep', () => {
     expect(asked).toEqual([1e9]);
   });
 
-  it.each(['before', 'later'])('ends with its signal, raised %s, and leaves nothing behind', async (when) => {
+  it.each(['before', 'later'])('ends when its signal aborts (%s), and cleans up', async (when) => {
     let timers = 0;
     const clock = {
       after() {

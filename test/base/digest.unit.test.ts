@@ -1,4 +1,4 @@
-// Digests and hashes: what is taken, what is refused, and that text and bytes go round.
+// Validation of hashes and digests, and round trips between text and bytes.
 
 import { describe, expect, it } from 'vitest';
 import {
@@ -41,7 +41,7 @@ describe('parseHash', () => {
     { name: 'the prefix twice', text: `blake3:blake3:${hex}` },
     { name: 'the prefix in capitals', text: `BLAKE3:${hex}` },
     { name: 'space before', text: ` ${hex}` },
-    { name: 'space behind', text: `${hex} ` },
+    { name: 'space after', text: `${hex} ` },
     { name: 'a line end', text: `${hex}\n` },
     { name: 'a line end in place of a digit', text: `${hex.slice(1)}\n` },
     { name: '0x', text: `0x${hex.slice(2)}` },
@@ -52,7 +52,7 @@ describe('parseHash', () => {
     expect(() => parseHash(text)).toThrow(invalid);
   });
 
-  itRandom('turns round what hashHex and formatHash write', 1000, (random) => {
+  itRandom('round-trips with hashHex and formatHash', 1000, (random) => {
     const hash = toHash(random.bytes(hashLength));
     expect(hashHex(hash)).toBe(Buffer.from(hash).toString('hex'));
     expect(formatHash(hash)).toBe(`blake3:${hashHex(hash)}`);
@@ -65,7 +65,7 @@ describe('toHash', () => {
   it.each([0, 1, 31, 33, 64])('refuses %d bytes', (length) => {
     expect(() => toHash(new Uint8Array(length))).toThrow(invalid);
   });
-  it('takes 32 bytes as they are', () => {
+  it('accepts 32 bytes without copying', () => {
     const bytes = new Uint8Array(32);
     expect(toHash(bytes)).toBe(bytes);
   });
@@ -74,7 +74,7 @@ describe('toHash', () => {
 describe('toDigest', () => {
   const hash = parseHash(hex);
   it.each([0, 1, limits.blobBytesMax, Number.MAX_SAFE_INTEGER, 0n, 7n, BigInt(Number.MAX_SAFE_INTEGER)])(
-    'takes a size of %s',
+    'accepts a size of %s',
     (size) => {
       expect(toDigest(hash, size).size).toBe(Number(size));
       expect(toDigest(hash, size).hash).toBe(hash);
@@ -99,7 +99,7 @@ describe('toDigest', () => {
 });
 
 describe('hashesEqual', () => {
-  it('sees every bit', () => {
+  it('compares every bit', () => {
     const hash = parseHash(hex);
     expect(hashesEqual(hash, hash.slice())).toBe(true);
     for (let bit = 0; bit < 256; bit++) {
@@ -112,7 +112,7 @@ describe('hashesEqual', () => {
 });
 
 describe('hashKey', () => {
-  itRandom('has a character for each byte, and comes back as the hash', 100, (random) => {
+  itRandom('has one character per byte, and round-trips', 100, (random) => {
     const hash = hashBytes(random.bytes(9));
     expect(hashKey(hash)).toBe(Buffer.from(hash).toString('latin1'));
     expect(hashesEqual(hashOfKey(hashKey(hash)), hash)).toBe(true);
@@ -126,7 +126,7 @@ describe('emptyDigest', () => {
   });
 });
 
-itRandom('any number of bytes has the hex digits that Node gives it', 100, (random) => {
+itRandom('toHex agrees with Node for any length', 100, (random) => {
   const bytes = random.bytes(random.below(100));
   expect(toHex(bytes)).toBe(Buffer.from(bytes).toString('hex'));
 });

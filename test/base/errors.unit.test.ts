@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { assert, CairnError, errorCode } from '../../src/base/errors.js';
 
 describe('CairnError', () => {
-  it('carries its code, its words and its cause', () => {
+  it('carries its code, message and cause', () => {
     const cause = new Error('beneath');
     const error = new CairnError('no_space', 'the disk is full', { cause });
     expect(error).toBeInstanceOf(Error);
@@ -10,7 +10,7 @@ describe('CairnError', () => {
     expect(new CairnError('storage', 'x')).not.toHaveProperty('cause');
   });
 
-  it('names what it is about, where it is about one thing', () => {
+  it('carries its subject, if it has one', () => {
     const subject = { kind: 'file', id: 'f_1' } as const;
     expect(new CairnError('not_found', 'x', { subject }).subject).toBe(subject);
     expect(new CairnError('not_found', 'x').subject).toBeUndefined();
@@ -18,13 +18,13 @@ describe('CairnError', () => {
 });
 
 describe('errorCode', () => {
-  it('is the code of an error of ours', () => {
+  it('returns the code of a CairnError', () => {
     expect(errorCode(new CairnError('overloaded', ''))).toBe('overloaded');
   });
   it.each([
     { name: 'a plain error', thrown: new Error('x') },
     { name: "the system's error", thrown: Object.assign(new Error('x'), { code: 'ENOSPC' }) },
-    { name: 'something that looks like ours', thrown: { name: 'CairnError', code: 'not_found' } },
+    { name: 'a lookalike object', thrown: { name: 'CairnError', code: 'not_found' } },
     { name: 'a string', thrown: 'not_found' },
     { name: 'nothing', thrown: undefined },
     { name: 'null', thrown: null },
@@ -34,10 +34,10 @@ describe('errorCode', () => {
 });
 
 describe('assert', () => {
-  it('is silent about what holds', () => {
+  it('does nothing if the condition holds', () => {
     expect(() => assert(true, 'holds')).not.toThrow();
   });
-  it('throws what is no error of ours', () => {
+  it('throws a plain Error', () => {
     expect(() => assert(false, 'does not hold')).toThrow(/does not hold/);
     try {
       assert(false, '');

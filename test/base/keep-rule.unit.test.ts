@@ -1,4 +1,4 @@
-// The rule against its definition, on versions at random times.
+// Checks the retention rule against its definition, with random version times.
 
 import { expect, it } from 'vitest';
 import { formatTime, parseTime } from '../../src/base/clock.js';
@@ -10,13 +10,13 @@ import type { SeededRandom } from '../support/random.js';
 const hour = 3600 * 1000;
 const day = 24 * hour;
 
-/** The Monday that a week begins with. */
+/** The Monday on which the week starts. */
 function mondayOf(time: number): string {
   const weekday = new Date(time).getUTCDay();
   return formatTime(time - ((weekday + 6) % 7) * day).slice(0, 10);
 }
 
-/** The times that stay, by the definition: the newest of each of the newest periods. */
+/** The reference model: retains the newest version of each of the newest periods. */
 function keptOf(times: readonly number[], rule: KeepRule): Set<number> {
   const newestOfEach = (periodOf: (time: number) => string, count = 0) => {
     const periods = [...new Set(times.map(periodOf))].slice(0, count);
@@ -30,7 +30,7 @@ function keptOf(times: readonly number[], rule: KeepRule): Set<number> {
   ]);
 }
 
-/** Different times, the newest first, some close together and some far apart. */
+/** Distinct times, newest first, with both small and large gaps. */
 function randomTimes(random: SeededRandom): number[] {
   let time = parseTime('2026-03-01T00:00:00Z') + random.below(60 * day);
   return Array.from({ length: 1 + random.below(60) }, () => {
@@ -46,7 +46,7 @@ const randomRule = (random: SeededRandom): KeepRule => ({
   monthly: random.pick([undefined, 2, 100]),
 });
 
-itRandom('keeps the newest of each period, and the same when some of the others are gone', 100, (random) => {
+itRandom('retains the newest of each period, also after a partial prune', 100, (random) => {
   const times = randomTimes(random);
   const rule = randomRule(random);
   const kept = times.filter(retentionFilter(rule));
@@ -56,7 +56,7 @@ itRandom('keeps the newest of each period, and the same when some of the others 
   expect(left.filter(retentionFilter(rule))).toEqual(kept);
 });
 
-it('takes the time before 1970 as well as any other', () => {
+it('handles times before 1970', () => {
   const times = ['1970-01-01T01:00:00Z', '1969-12-31T23:00:00Z', '1969-12-29T00:00:00Z', '1969-12-28T23:00:00Z'];
   const kept = (rule: KeepRule) => times.filter((_, i) => times.map(parseTime).map(retentionFilter(rule))[i]);
   expect(kept({ daily: 9 })).toEqual(times);
@@ -64,7 +64,7 @@ it('takes the time before 1970 as well as any other', () => {
   expect(kept({ monthly: 9 })).toEqual([times[0], times[1]]);
 });
 
-it('finds what goes in groups, each of which begins where the last one ended', async () => {
+it('returns versions to prune in consecutive batches', async () => {
   const count = limits.prunedPerTxnCountMax + 10;
   async function* versions() {
     for (let version = count; version > 0; version--) yield { version, storedAt: version };
@@ -87,7 +87,7 @@ it.each([
 it.each([400, -400])('loses one version at most to a clock that was off by %i days once', (offset) => {
   const [hour, day] = [3_600_000, 86_400_000];
   const times: number[] = [];
-  // Three versions a day, the second of the third day with the wrong clock.
+  // Three versions a day. The second version of the third day has the wrong timestamp.
   for (let at = 0; at < 15; at++) {
     const now = (1000 + Math.floor(at / 3) + (at === 7 ? offset : 0)) * day + (at % 3) * hour;
     times.unshift(nextVersionTime(now, times[0]));

@@ -1,4 +1,4 @@
-// Relations between limits that the code counts on, computed with the real schema where messages are meant.
+// Relations between limits that the code relies on. Message sizes are computed with the real schemas.
 
 import { create, type DescMessage, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { describe, expect, it } from 'vitest';
@@ -15,14 +15,14 @@ import {
 import { NegotiateBlobsResponseSchema } from '../../src/gen/zako/v1/cas/cas_pb.js';
 import { UploadRequestSchema } from '../../src/gen/zako/v1/transport/transport_pb.js';
 
-/** The longest digest there is: the size is a varint. */
+/** The digest with the longest encoding, since the size is a varint. */
 const digest = { sizeBytes: BigInt(limits.blobBytesMax), blake3: new Uint8Array(32).fill(0xff) };
 
 function bytesOf<Desc extends DescMessage>(schema: Desc, message: MessageInitShape<Desc>): number {
   return toBinary(schema, create(schema, message)).length;
 }
 
-/** Bytes of a message with so many equal items, each of which takes as much as the first. */
+/** Encoded size of a message with `count` identical items. */
 function bytesWith<Desc extends DescMessage, Item>(
   schema: Desc,
   { item, count }: { readonly item: Item; readonly count: number },
@@ -37,13 +37,13 @@ describe('every limit', () => {
     typeof value === 'number'
       ? [[name, value] as const]
       : Object.entries(value).map(([of, part]) => [`${name}.${of}`, part]);
-  it.each(Object.entries(limits).flatMap(parts))('%s is a whole number above zero', (_, value) => {
+  it.each(Object.entries(limits).flatMap(parts))('%s is a positive integer', (_, value) => {
     expect(Number.isSafeInteger(value)).toBe(true);
     expect(value).toBeGreaterThan(0);
   });
 });
 
-describe('answers that carry the most they may', () => {
+describe('responses of the maximum size', () => {
   const odd = { sizeBytes: BigInt(Number.MAX_SAFE_INTEGER), blake3: new Uint8Array(32) };
   it.each([
     ['all digests of a request are missing', digest],
@@ -77,7 +77,7 @@ describe('answers that carry the most they may', () => {
   });
 });
 
-describe('requests that carry the most they may', () => {
+describe('requests of the maximum size', () => {
   it('fit: a chunk of 16 MiB', () => {
     const chunk = bytesOf(UploadRequestSchema, { payload: { case: 'chunk', value: new Uint8Array(16 * 2 ** 20) } });
     expect(chunk).toBeLessThanOrEqual(limits.requestMessageBytesMax);

@@ -6,7 +6,7 @@ describe('systemRandom', () => {
   it.each([0, 1, 16, 1000, 65_536])('gives %d bytes', (count) => {
     expect(systemRandom.bytes(count)).toHaveLength(count);
   });
-  it('does not repeat itself', () => {
+  it('does not repeat', () => {
     expect(systemRandom.bytes(32)).not.toEqual(systemRandom.bytes(32));
   });
 });
@@ -21,7 +21,7 @@ describe('uniqueName', () => {
 });
 
 describe('seededRandom', () => {
-  it('repeats itself from the same seed and only then', () => {
+  it('is deterministic for a seed, and differs between seeds', () => {
     expect(seededRandom(7).bytes(100)).toEqual(seededRandom(7).bytes(100));
     expect(seededRandom(7).bytes(100)).not.toEqual(seededRandom(8).bytes(100));
   });

@@ -1,4 +1,4 @@
-// Ranges against an oracle that counts in BigInt alone, above all at the edges of 53 and 64 bits.
+// Checks ranges against a BigInt oracle, especially at the 53-bit and 64-bit boundaries.
 
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
@@ -30,21 +30,21 @@ describe('resolveRange', () => {
   it.each([
     { name: 'the whole blob', size: 10, start: 0, length: undefined, want: '0–10' },
     { name: 'the rest', size: 10, start: 4n, length: undefined, want: '4–10' },
-    { name: 'a run inside', size: 10, start: 4, length: 3n, want: '4–7' },
+    { name: 'an inner range', size: 10, start: 4, length: 3n, want: '4–7' },
     { name: 'up to the end', size: 10, start: 4, length: 6, want: '4–10' },
     { name: 'nothing at the start', size: 10, start: 0, length: 0, want: '0–0' },
     { name: 'nothing at the end', size: 10, start: 10, length: undefined, want: '10–10' },
     { name: 'nothing of nothing', size: 0, start: 0, length: undefined, want: '0–0' },
     { name: 'a byte too many', size: 10, start: 4, length: 7, want: 'out_of_range' },
-    { name: 'a start behind the end', size: 10, start: 11, length: undefined, want: 'out_of_range' },
-    { name: 'nothing behind the end', size: 10, start: 11, length: 0, want: 'out_of_range' },
+    { name: 'a start past the end', size: 10, start: 11, length: undefined, want: 'out_of_range' },
+    { name: 'an empty range past the end', size: 10, start: 11, length: 0, want: 'out_of_range' },
     { name: 'a byte of nothing', size: 0, start: 0, length: 1, want: 'out_of_range' },
     { name: 'a sum that wraps to the start', size: 10, start: 1n, length: uint64Max, want: 'out_of_range' },
     { name: 'a sum that wraps into the blob', size: 10, start: 5n, length: uint64Max - 1n, want: 'out_of_range' },
     { name: 'the last start there is', size: 10, start: uint64Max, length: 1n, want: 'out_of_range' },
     { name: 'a negative start', size: 10, start: -1, length: 5, want: 'out_of_range' },
     { name: 'a negative length', size: 10, start: 5, length: -1n, want: 'out_of_range' },
-  ])('answers $name', ({ size, start, length, want }) => {
+  ])('resolves $name', ({ size, start, length, want }) => {
     expect(resolved(size, start, length)).toBe(want);
     expect(oracle(size, start, length)).toBe(want);
   });

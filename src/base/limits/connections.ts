@@ -26,7 +26,7 @@ export const connectionsLimits = {
   /** Cached host names that have passed the host check. */
   hostsRememberedCountMax: 64,
   streamsPerSessionCountMax: 256,
-  /** Streams per thread and listening address. Above this, each session gets only `streamsPerSessionCountMin`. */
+  /** HTTP/2 streams per thread and listener. Above this, each session gets only `streamsPerSessionCountMin`. */
   streamsCountMax: 16_384,
   streamsPerSessionCountMin: 2,
   /** Unauthenticated requests in flight per thread: in total, and per client address. */

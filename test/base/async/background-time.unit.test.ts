@@ -5,7 +5,7 @@ import { ManualClock } from '../../support/manual-clock.js';
 
 const { backgroundTimeDivisor: parts } = limits;
 
-it('gives several that work as much time as one', () => {
+it('gives concurrent tasks together as much time as one', () => {
   const clock = new ManualClock();
   const background = new BackgroundTime(clock);
   const start = clock.monotonic();
@@ -20,7 +20,7 @@ it('gives several that work as much time as one', () => {
   expect(worked / (clock.monotonic() - start)).toBeCloseTo(1 / parts, 2);
 });
 
-it('lets nobody rest longer than they may, however long others have worked', () => {
+it('caps each pause, however long other tasks have worked', () => {
   const background = new BackgroundTime(new ManualClock());
   expect(background.restAfter(1000)).toBe((parts - 1) * 1000);
   expect(background.restAfter(10, 20)).toBe(20);

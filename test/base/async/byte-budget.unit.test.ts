@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 
-it('grants all or nothing, and no more than there is', () => {
+it('grants all or nothing, within the budget', () => {
   const budget = new ByteBudget(100);
   expect(budget.take(60)).toBe(true);
   expect(budget.take(41)).toBe(false);
@@ -11,5 +11,5 @@ it('grants all or nothing, and no more than there is', () => {
   expect(budget.take(60)).toBe(true);
   budget.give(100);
   expect(budget.takenBytes).toBe(0);
-  expect(() => budget.give(1)).toThrow('nobody gives back more');
+  expect(() => budget.give(1)).toThrow('no more bytes are returned');
 });

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { Semaphore } from '../../../src/base/async/semaphore.js';
 
-it('runs only so much at once, in order, also after failures', async () => {
+it('limits concurrency and keeps FIFO order, also after failures', async () => {
   const places = new Semaphore(2);
   const begun: (() => void)[] = [];
   const succeeds = () => new Promise<void>((resolve) => begun.push(resolve));

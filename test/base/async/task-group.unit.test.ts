@@ -12,7 +12,7 @@ function deferred(): { promise: Promise<void>; resolve: () => void; reject: (err
 }
 
 describe('TaskGroup', () => {
-  it('runs so many at once and no more, and drains', async () => {
+  it('limits concurrency, and drains', async () => {
     const slots = new TaskGroup(3);
     let running = 0;
     let most = 0;
@@ -29,7 +29,7 @@ describe('TaskGroup', () => {
     expect({ most, done }).toEqual({ most: 3, done: 20 });
   });
 
-  it('starts nothing more after a failure, and tells it to everybody', async () => {
+  it('starts no task after a failure, and reports it to every caller', async () => {
     const slots = new TaskGroup(1);
     const first = deferred();
     await slots.start(() => first.promise);
@@ -44,7 +44,7 @@ describe('TaskGroup', () => {
     expect(started).toBe(false);
   });
 
-  it('drains only when all has ended, also after a failure', async () => {
+  it('drains only when all tasks have ended, also after a failure', async () => {
     const slots = new TaskGroup(2);
     const [bad, slow] = [deferred(), deferred()];
     await slots.start(() => bad.promise);

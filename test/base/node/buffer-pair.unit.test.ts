@@ -5,8 +5,8 @@ import { BufferPair } from '../../../src/base/node/buffer-pair.js';
 const block = limits.blockBytes;
 const size = 100 * block + 7;
 
-describe('a pair of buffers', () => {
-  it('takes turns, once both are large enough', () => {
+describe('BufferPair', () => {
+  it('alternates between its buffers once both are large enough', () => {
     const pair = new BufferPair();
     const first = pair.scratchFor({ start: 0, end: 4 * block }, size);
     const second = pair.scratchFor({ start: 0, end: 8 * block }, size);
@@ -25,11 +25,11 @@ describe('a pair of buffers', () => {
     { start: block, end: 2 * block + 1, bytes: 2 * block },
     { start: block - 1, end: 2 * block + 1, bytes: 3 * block },
     { start: 98 * block, end: size, bytes: 2 * block + 7 },
-  ])('has room for all blocks of $start to $end', ({ start, end, bytes }) => {
+  ])('covers all blocks of $start to $end', ({ start, end, bytes }) => {
     expect(new BufferPair().scratchFor({ start, end }, size)?.length).toBe(bytes);
   });
 
-  it('has nothing for little', () => {
+  it('returns no buffer for a short range', () => {
     expect(new BufferPair().scratchFor({ start: 0, end: limits.firstReadBytes }, size)).toBeUndefined();
   });
 });

@@ -12,12 +12,12 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(root, { recursive: true }));
 
-it('is the way to it in a checkout', () => {
+it('is the relative path in a checkout', () => {
   const program = join(projectRoot, 'bin/cairn');
   expect(commandName(program)).toBe(relative(process.cwd(), program));
 });
 
-it('is its name where npm has installed it, also by the link that npm made', () => {
+it('is the bare name for an installed package, also through its symlink', () => {
   mkdirSync(join(root, 'node_modules/cairn/bin'), { recursive: true });
   const installed = join(root, 'node_modules/cairn/bin/cairn');
   writeFileSync(installed, '');

@@ -7,7 +7,7 @@ import { describeWith } from '../../support/shared.js';
 const random = seededRandom(1);
 
 function suite(checksum: Crc32): void {
-  it('gives the known answer', () => {
+  it('matches the known check value', () => {
     expect(checksum(Buffer.from('123456789'))).toBe(0xcbf43926);
   });
 
@@ -22,7 +22,7 @@ function suite(checksum: Crc32): void {
     },
   );
 
-  it('of nothing more is what it was', () => {
+  it('is unchanged by empty input', () => {
     expect(checksum(new Uint8Array(0), 77)).toBe(77);
   });
 

@@ -4,7 +4,7 @@ import { limits } from '../../../src/base/limits.js';
 import { giveBuffer, takeBuffer } from '../../../src/base/node/large-buffers.js';
 import { streamMemory } from '../../support/stream-memory.js';
 
-it('hands out again what was given back, for any length that fits', () => {
+it('reuses a returned buffer for any length that fits', () => {
   const buffer = takeBuffer(100_000);
   expect(buffer).toHaveLength(100_000);
   expect(takeBuffer(100_000).buffer).not.toBe(buffer.buffer);
@@ -15,7 +15,7 @@ it('hands out again what was given back, for any length that fits', () => {
   expect(takeBuffer(70_000).buffer).not.toBe(buffer.buffer);
 });
 
-it('keeps only so much', () => {
+it('limits the idle bytes', () => {
   const buffers = Array.from({ length: 8 }, () => takeBuffer(limits.bufferPoolBytesMax / 4));
   for (const buffer of buffers) giveBuffer(buffer);
   const kept = new Set(buffers.map(({ buffer }) => buffer));
@@ -23,7 +23,7 @@ it('keeps only so much', () => {
   expect(taken.filter(({ buffer }) => kept.has(buffer)).length).toBeLessThanOrEqual(4);
 });
 
-it('never has what a store still reads of an upload that was broken off', () => {
+it('does not reuse a buffer that the store is still reading after an interrupted upload', () => {
   const batches = new BatchBuffers(200_000, streamMemory());
   batches.add(Buffer.alloc(limits.uploadBatchBytesMin));
   const lent = batches.take()!;

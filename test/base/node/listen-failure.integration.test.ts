@@ -9,14 +9,16 @@ async function failure(host: string, port: number): Promise<string> {
   return listenFailure(cause, { host, port }, '--listen').message;
 }
 
-it('says what to try where an address cannot be had', async () => {
+it('suggests a fix when it cannot listen on an address', async () => {
   const taken = createServer().listen(0, '127.0.0.1');
   await once(taken, 'listening');
   const { port } = taken.address() as { port: number };
   expect(await failure('127.0.0.1', port)).toMatch(
-    new RegExp(`^port ${port} of 127.0.0.1 is taken: .* --listen 127.0.0.1:${port === 65_535 ? port - 1 : port + 1}$`),
+    new RegExp(
+      `^port ${port} on 127.0.0.1 is already in use: .* --listen 127.0.0.1:${port === 65_535 ? port - 1 : port + 1}$`,
+    ),
   );
   taken.close();
-  // An address that is kept for documents, which no machine has.
-  expect(await failure('192.0.2.1', 9000)).toMatch(/^192\.0\.2\.1 is no address of this machine/);
+  // An address reserved for documentation, which no machine has.
+  expect(await failure('192.0.2.1', 9000)).toMatch(/^192\.0\.2\.1 is not an address of this machine/);
 });

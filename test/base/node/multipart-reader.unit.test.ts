@@ -1,4 +1,5 @@
-// What forms make of it is in test/api/http/v1/multipart-body.integration.test.ts, what batch downloads do in test/client/files/batch.integration.test.ts.
+// Forms are tested in test/api/http/v1/multipart-body.integration.test.ts, and batch downloads in
+// test/client/files/batch.integration.test.ts.
 
 import { expect, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
@@ -11,7 +12,7 @@ import { randomSplit, type SeededRandom } from '../../support/random.js';
 const malformed = (how: string) => new CairnError('invalid_argument', how);
 const read = (pieces: Iterable<Uint8Array>) => new MultipartReader(streamOf(pieces), 'b-b', malformed);
 
-/** Bytes full of what looks like the end of a part. */
+/** Bytes full of near-matches of the delimiter. */
 function misleading(random: SeededRandom): string {
   const pieces = [
     '\r',
@@ -30,7 +31,7 @@ function misleading(random: SeededRandom): string {
   return text.replaceAll('\r\n--b-b', 'y');
 }
 
-itRandom('reads parts as they were written, however they are cut', 200, async (random) => {
+itRandom('round-trips parts, however the body is split', 200, async (random) => {
   const contents = Array.from({ length: random.below(6) }, () => misleading(random));
   const parts = contents.map((content, index) => `\r\n--b-b\r\nX-Index: ${index}\r\n\r\n${content}`);
   const body = Buffer.from(`${misleading(random)}${parts.join('')}\r\n--b-b--${misleading(random)}`);
@@ -47,7 +48,7 @@ itRandom('reads parts as they were written, however they are cut', 200, async (r
     if (part.whole !== undefined) expect(`${Buffer.from(part.whole)}`).toBe(contents[index]);
   }
   expect(found).toEqual(contents);
-  // Without its end it is none, wherever that is missing.
+  // A body truncated at any point is invalid.
   const cut = body.subarray(0, random.below(body.lastIndexOf('\r\n--b-b--') + 9));
   const cutReader = read(randomSplit(random, cut, 1 + random.below(100)));
   const readAll = async () => {
@@ -56,7 +57,7 @@ itRandom('reads parts as they were written, however they are cut', 200, async (r
   await expect(readAll()).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
-it('asks for no more of the body than a part needs', async () => {
+it('reads no more of the body than a part needs', async () => {
   let asked = 0;
   function* body() {
     for (; asked < 100; asked++) yield Buffer.from(`--b-b\r\n\r\n${'x'.repeat(1000)}\r\n`);
@@ -70,7 +71,7 @@ it('asks for no more of the body than a part needs', async () => {
   expect(await reader.next()).toBeUndefined();
 });
 
-it('hands out as a whole only what is short, since many such parts may be held at once', async () => {
+it('returns only short parts whole, since callers may keep many', async () => {
   for (const length of [limits.packedBlobBytesMax, limits.packedBlobBytesMax + 1]) {
     const reader = read([Buffer.from(`--b-b\r\n\r\n${'x'.repeat(length)}\r\n--b-b--`)]);
     const part = await reader.next();
@@ -80,7 +81,7 @@ it('hands out as a whole only what is short, since many such parts may be held a
   }
 });
 
-it('hands out a short part as a whole, if that is preferred, wherever the body is cut in two', async () => {
+it('returns a short part whole if preferred, wherever the body is split', async () => {
   const body = Buffer.from('--b-b\r\n\r\nshort\r\n--b-b--');
   for (let cut = 1; cut < body.length; cut++) {
     const part = await read([body.subarray(0, cut), body.subarray(cut)]).next(true);

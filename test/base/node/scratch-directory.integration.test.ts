@@ -22,14 +22,14 @@ async function make(options?: Parameters<typeof makeScratchDirectory>[0]): Promi
   return directory;
 }
 
-it('is made in TMPDIR, for its owner alone', async () => {
+it('is created in TMPDIR, accessible only to its owner', async () => {
   vi.stubEnv('TMPDIR', root);
   const directory = await make();
   expect(dirname(directory)).toBe(root);
   expect(statSync(directory).mode & 0o777).toBe(0o700);
 });
 
-it('is made in /tmp where TMPDIR is gone, or its name too long', async () => {
+it('falls back to /tmp if TMPDIR is missing or too long', async () => {
   vi.stubEnv('TMPDIR', join(root, 'gone'));
   expect(dirname(await make())).toBe('/tmp');
   const long = join(root, 'long'.repeat(30));
@@ -39,7 +39,7 @@ it('is made in /tmp where TMPDIR is gone, or its name too long', async () => {
   expect(dirname(await make())).toBe(long);
 });
 
-it('is refused in words where there is no place for it', async () => {
+it('fails with a helpful message if no location is usable', async () => {
   vi.stubEnv('TMPDIR', root);
   await expect(make({ pathBytesMax: 5 })).rejects.toThrow(/TMPDIR/);
 });

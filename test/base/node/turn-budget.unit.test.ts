@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, it } from 'vitest';
 import { TurnBudget } from '../../../src/base/node/turn-budget.js';
 
-it('lets so much be done in a turn, and the rest in the next ones, in order', async () => {
+it('limits the work per turn, and defers the rest in order', async () => {
   const turns = new TurnBudget(10);
   expect(turns.take(6)).toBeUndefined();
   expect(turns.take(4)).toBeUndefined();
