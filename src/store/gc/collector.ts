@@ -12,9 +12,8 @@ import { Semaphore } from '../../base/async/semaphore.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
-import { CairnError } from '../../base/errors.js';
+import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { CollectionFailures } from './collection-failures.js';
 import type { MetadataRollbackGuard } from './known-metadata.js';
 import { PassedMarks } from './marks.js';
 import type { RetainingStore, SweepOptions } from './retaining-store.js';
@@ -271,4 +270,43 @@ export class Collector {
 
 function sum(a: Collected, b: Collected): Collected {
   return { blobs: a.blobs + b.blobs, bytes: a.bytes + b.bytes };
+}
+
+/** Codes of damage, and of states that only an operator ends. One retry confirms them. */
+const permanentCodes = ['failed_precondition', 'corrupt'];
+
+/** Distinguishes persistent GC failures from transient ones, such as an election or the restart of another node. */
+class CollectionFailures {
+  readonly #clock: Pick<Clock, 'monotonic'>;
+  /** The failures since the last success. `permanentSince` is undefined unless the last one has a permanent code. */
+  #streak: { readonly last: Error; readonly since: number; readonly permanentSince: number | undefined } | undefined;
+  #lasting: Error | undefined;
+
+  constructor(clock: Pick<Clock, 'monotonic'>) {
+    this.#clock = clock;
+  }
+
+  /** The latest failure that is known to last. */
+  get lasting(): Error | undefined {
+    return this.#lasting;
+  }
+
+  isRepeat(error: Error): boolean {
+    return error.message === this.#streak?.last.message;
+  }
+
+  add(error: Error): void {
+    const now = this.#clock.monotonic();
+    const since = this.#streak?.since ?? now;
+    const isPermanent = permanentCodes.includes(errorCode(error));
+    const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;
+    this.#streak = { last: error, since, permanentSince };
+    const isConfirmed = now - (permanentSince ?? now) >= limits.collectionRetryMilliseconds;
+    if (isConfirmed || now - since >= limits.collectionOutageMilliseconds) this.#lasting = error;
+  }
+
+  clear(): void {
+    this.#streak = undefined;
+    this.#lasting = undefined;
+  }
 }

@@ -9,7 +9,7 @@ import { isSilence, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { openCopy } from '../read/open-replica.js';
+import { openCopy } from './send-blobs.js';
 
 export interface RepairBlobDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'distance' | 'takesWrites'>;

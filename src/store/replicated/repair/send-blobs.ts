@@ -4,9 +4,8 @@ import { allDone } from '../../../base/async/all-done.js';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { Semaphore } from '../../../base/async/semaphore.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
-import type { BlobStore } from '../../../base/blob-store.js';
+import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
-import { openCopy } from '../read/open-replica.js';
 
 export interface SendBlobsDeps {
   /** This node's own store. */
@@ -50,4 +49,16 @@ async function sendBlob(
   } finally {
     await handle.close();
   }
+}
+
+interface OpenCopy {
+  readonly handle: BlobHandle;
+  /** The blob is only kept as a part of something else. */
+  readonly collectable: true | undefined;
+}
+
+/** Undefined when the store has no copy. The caller closes the handle. */
+export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
+  const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
+  return handle && { handle, collectable: kept === undefined ? true : undefined };
 }

@@ -2,9 +2,10 @@
 // in memory, goes to all at once. Of another stream only the last byte tells where it belongs, so this node takes it in first, and the
 // others copy it. While this node's disk is nearly full, another node takes it in.
 
-import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
+import { interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobSource, StatOptions, WriteOptions, WriteResult } from '../../../base/blob-store.js';
+import { concatBytes } from '../../../base/bytes.js';
 import { toDigest } from '../../../base/digest.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
 import { checkExpected, type ExpectedBlob } from '../../../base/expected-blob.js';
@@ -14,7 +15,6 @@ import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { groupAt } from '../quorum/replica-set.js';
 import { findOnMost } from '../read/find-replicas.js';
-import { type LongStream, readStart } from './read-start.js';
 import { SharedSource } from './shared-source.js';
 import { type WriteCopiesDeps, type WriteCopy, writeCopies, writeManyCopies } from './write-quorum.js';
 
@@ -166,4 +166,46 @@ export async function spreadBlob(
     await nodes.ask(holder, (store) => store.delete([digest.hash]));
   }
   return answer;
+}
+
+type StreamStart = { readonly isWhole: true; readonly bytes: Uint8Array } | LongStream;
+
+interface LongStream {
+  readonly isWhole: false;
+  /** All of the stream, from its first byte on. Undefined once a reader has gone beyond the start that is in memory. */
+  read(): AsyncIterable<Uint8Array> | undefined;
+  /** Must be called in the end. Does not wait for a source that stalls. */
+  close(): void;
+}
+
+/** Reads until the end, or until there are more than `bytesMax` bytes. */
+async function readStart(
+  source: AsyncIterable<Uint8Array>,
+  bytesMax: number,
+  signal: AbortSignal | undefined,
+): Promise<StreamStart> {
+  const rest = interruptible(source, signal);
+  const pieces: Uint8Array[] = [];
+  let length = 0;
+  for (let next = await rest.next(); !next.done; next = await rest.next()) {
+    // Not by `slice`, which shares memory when the piece is a `Buffer`.
+    pieces.push(new Uint8Array(next.value));
+    length += next.value.length;
+    if (length > bytesMax) return longStream(pieces, rest);
+  }
+  return { isWhole: true, bytes: concatBytes(pieces) };
+}
+
+function longStream(pieces: readonly Uint8Array[], rest: AsyncGenerator<Uint8Array>): LongStream {
+  let isBeyondStart = false;
+  async function* joined(): AsyncGenerator<Uint8Array> {
+    yield* pieces;
+    isBeyondStart = true;
+    yield* rest;
+  }
+  return {
+    isWhole: false,
+    read: () => (isBeyondStart ? undefined : joined()),
+    close: () => void rest.return(undefined).catch(() => {}),
+  };
 }
