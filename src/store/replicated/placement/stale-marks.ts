@@ -5,6 +5,7 @@
 // While a node fills a group, the row holds a name made for that fill. Whoever misses the node then writes the row anew, so the node
 // sees at the end that it has to begin again.
 
+import { Batcher } from '../../../base/async/batcher.js';
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -36,10 +37,14 @@ export class StaleMarks {
   readonly #kv: Pick<KvStore, 'txn'>;
   readonly #map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
   readonly #clock: Pick<Clock, 'after'>;
-  /** Noted together, by `#next`. */
-  #waiting: (() => readonly Missed[])[] = [];
-  #next: Promise<void> | undefined;
-  #writing: Promise<void> = Promise.resolve();
+  /** Marks that arrive during a write form the next batch, and fail with it. */
+  readonly #batcher = new Batcher<() => readonly Missed[], void>({
+    select: (queue) => queue,
+    run: async (batch) => {
+      await this.#writeAll(batch.map(({ request }) => request));
+      for (const { resolve } of batch) resolve();
+    },
+  });
 
   constructor({ kv, map, clock }: StaleMarksDeps) {
     this.#kv = kv;
@@ -52,22 +57,10 @@ export class StaleMarks {
    * called again when that has changed.
    */
   async note(missed: () => readonly Missed[]): Promise<void> {
-    if (missed().length === 0) return;
-    this.#waiting.push(missed);
-    // Those that come while rows are being written go together with the next ones, and fail with them.
-    this.#next ??= this.#writing
-      .catch(() => {})
-      .then(() => {
-        this.#next = undefined;
-        this.#writing = this.#writeAll();
-        return this.#writing;
-      });
-    await this.#next;
+    if (missed().length > 0) await this.#batcher.add(missed);
   }
 
-  async #writeAll(): Promise<void> {
-    const waiting = this.#waiting;
-    this.#waiting = [];
+  async #writeAll(waiting: readonly (() => readonly Missed[])[]): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const { placementRevision } = this.#map;
       const keys = [...new Set(waiting.flatMap((missed) => missed().map(behindKey)))].map(textKey);
