@@ -1,4 +1,5 @@
-// The name of a cluster. The first node that needs it makes it up. It is kept in the metadata, beside the first settings.
+// The cluster id. The first node that needs it generates it, and stores it in the metadata together with the default
+// settings.
 
 import { type Random, uniqueName } from '../base/random.js';
 import { absent, textKey } from '../meta/keys.js';
@@ -8,7 +9,9 @@ import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 export const clusterIdKey = 'cluster/id';
 const key = textKey(clusterIdKey);
 
-/** The same for every node with this metadata, for ever. */
+/**
+ * Returns the id, creating it if necessary. It never changes, and is the same on every node that shares this metadata.
+ */
 export async function ensureClusterId(kv: KvStore, random: Random): Promise<string> {
   const known = await kv.get(key);
   if (known !== undefined) return new TextDecoder().decode(known.value);

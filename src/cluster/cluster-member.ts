@@ -1,5 +1,6 @@
-// This node's part in the cluster: it registers itself, tells the steward that it is alive, and is the steward when it is its
-// turn. The steward writes into the metadata who has gone offline, and who is back.
+// This node's cluster membership. The node registers itself, sends heartbeats to the coordinator, and stands for
+// election. While it is the coordinator it runs the failure detector, and records in the metadata which nodes are
+// online.
 
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -13,19 +14,18 @@ import { type Nodes, noNode } from './nodes.js';
 export interface ClusterMemberDeps extends StewardshipDeps {
   readonly nodes: Nodes;
   readonly clock: Clock;
-  /** Calls to the node at this address. They must end within seconds. */
+  /** Returns a client for the node at this URL. Its calls must time out within seconds. */
   readonly callOf: (url: string) => CoordinatorCalls;
   readonly stats: () => Promise<NodeStats>;
-  /** Told why this node cannot take part at present, and undefined when it can again. */
+  /** Called with the error when heartbeats start to fail, and with undefined when they recover. */
   readonly onTrouble: (error: unknown) => void;
 }
 
-/** What a node says of itself when it starts. */
 export type OwnDescription = Omit<NodeDescription, 'nodeId' | 'capacityBytes'>;
 
-/** A node with what the steward knows of it. */
+/** A node with its heartbeat data from the coordinator. */
 export interface KnownNode extends ClusterNode {
-  /** The last one; undefined when there was none, or the steward cannot be asked. */
+  /** The latest heartbeat. Undefined if there was none, or the coordinator is unreachable. */
   readonly heartbeat: Heartbeat | undefined;
 }
 
@@ -38,12 +38,12 @@ export class ClusterMember implements CoordinatorCalls {
   #hasJoined = false;
   #trouble: { readonly error: unknown; readonly since: number } | undefined;
   #onJoined = () => {};
-  /** The last turn that this node gave up because it heard from nobody, and when; undefined once it has heard from somebody again. */
+  /** The term that this node last resigned because it received no heartbeats, and when. Cleared by a heartbeat. */
   #stoodBack: { readonly turn: number; readonly at: number } | undefined;
-  /** What this node has heard as the steward of `turn`. */
+  /** The heartbeats that this node has received as the coordinator of `term`. */
   #heard: { readonly turn: number; readonly heartbeats: Heartbeats } | undefined;
   #question: { readonly askedAt: number; readonly isAnswered: Promise<void> } | undefined;
-  /** The last answer of a steward, by the nodes' names. */
+  /** The coordinator's latest reports, by node id. */
   #reports: ReadonlyMap<string, NodeReport> = new Map();
 
   constructor(deps: ClusterMemberDeps) {
@@ -51,31 +51,33 @@ export class ClusterMember implements CoordinatorCalls {
     this.#stewardship = new Stewardship(deps);
   }
 
-  /** Undefined unless this node is the steward. */
+  /** Undefined unless this node is the coordinator. */
   get turn(): number | undefined {
     return this.#stewardship.turn;
   }
 
-  /** The name of the steward; undefined while there is none. */
+  /** Undefined while there is no coordinator. */
   get coordinatorId(): string | undefined {
     return this.#stewardship.steward?.nodeId || undefined;
   }
 
-  /** Why the last heartbeat failed, and since when heartbeats fail, by the monotonic clock. */
+  /** The latest heartbeat error, and the monotonic time at which the failures began. */
   get trouble(): { readonly error: unknown; readonly since: number } | undefined {
     return this.#trouble;
   }
 
-  /** For transactions of the steward: see `Stewardship.compare`. */
+  /** Fences the coordinator's transactions: see `CoordinatorElection.compare`. */
   compare: Stewardship['compare'] = () => this.#stewardship.compare();
 
-  /** Calls back once this process is registered under its name, which it is not while another one is alive with that name. */
+  /** Calls back once this process has registered, which it cannot while another live node has the same id. */
   whenJoined(callback: () => void): void {
     if (this.#hasJoined) callback();
     else this.#onJoined = callback;
   }
 
-  /** Joins the cluster, and stays in it until `close`. Resolves after the first attempt; further ones follow by themselves. */
+  /**
+   * Joins the cluster until `close`. Resolves after the first attempt, and retries in the background if that failed.
+   */
   start(self: OwnDescription): Promise<void> {
     return new Promise((resolve) => {
       this.#running = this.#run(self, resolve);
@@ -83,9 +85,9 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /**
-   * Says that this node is gone, so that nobody has to find out. Without a majority for the metadata that could take long; then the
-   * others find out by themselves. To be called as soon as others cannot reach this node: a steward that hears from nobody would
-   * take them all for lost. May be called again. Never rejects.
+   * Marks this node offline, so that its peers need not wait for missed heartbeats. Gives up after
+   * `leaveMillisecondsMax`, because the metadata may have no quorum. Call this as soon as the node stops listening: a
+   * coordinator that receives no heartbeats would declare all its peers offline. Idempotent; never rejects.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -108,7 +110,7 @@ export class ClusterMember implements CoordinatorCalls {
     await nodes.setOnline(nodeId, false).catch(onTrouble);
   }
 
-  /** All nodes. Where the steward cannot be asked, with what was known last. */
+  /** Lists all nodes. If the coordinator is unreachable, uses its last reports. */
   async known(): Promise<readonly KnownNode[]> {
     const reports = await this.#askForReports();
     return this.#deps.nodes.list().map((node) => {
@@ -117,7 +119,7 @@ export class ClusterMember implements CoordinatorCalls {
     });
   }
 
-  /** As `Nodes.register`, but `already_exists` while a node of that name is alive at another address. */
+  /** Like `Nodes.register`, but fails with `already_exists` if a live node has the same id at another URL. */
   async register(node: NodeDescription): Promise<void> {
     const { nodeId, url } = node;
     const before = this.#deps.nodes.find(nodeId);
@@ -125,7 +127,7 @@ export class ClusterMember implements CoordinatorCalls {
       const report = (await this.#askForReports()).get(nodeId);
       if (report?.heartbeat !== undefined && !report.isSuspect) {
         const subject = { kind: 'node', id: nodeId } as const;
-        const message = `${JSON.stringify(nodeId)} is the node at ${before.url}: give the one at ${url} another --node-id`;
+        const message = `node id ${JSON.stringify(nodeId)} is in use at ${before.url}: start the node at ${url} with another --node-id`;
         throw new CairnError('already_exists', message, { subject });
       }
     }
@@ -146,7 +148,7 @@ export class ClusterMember implements CoordinatorCalls {
     return this.#deps.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
   }
 
-  /** A heartbeat for the steward, whoever that is. `unavailable` while there is none. */
+  /** Sends a heartbeat to the current coordinator. Fails with `unavailable` if there is none. */
   async notifyCoordinator(nodeId: string, stats: NodeStats): Promise<number> {
     const { turn, calls } = this.#steward();
     return calls.heartbeat(turn, nodeId, stats);
@@ -157,12 +159,12 @@ export class ClusterMember implements CoordinatorCalls {
     if (this.turn !== undefined) return { turn: this.turn, calls: this };
     const { nodeId = '', turn = 0 } = this.#stewardship.steward ?? {};
     const node = nodeId === this.#deps.nodeId ? undefined : nodes.find(nodeId);
-    if (node === undefined) throw new CairnError('unavailable', 'no node looks after the cluster at present');
+    if (node === undefined) throw new CairnError('unavailable', 'the cluster has no coordinator at present');
     return { turn, calls: callOf(node.url) };
   }
 
   #heardAs(turn: number): Heartbeats {
-    if (this.turn !== turn) throw new CairnError('unavailable', 'this node does not look after the cluster any more');
+    if (this.turn !== turn) throw new CairnError('unavailable', 'this node is no longer the coordinator');
     if (this.#heard?.turn !== turn) {
       const known = this.#hasStoodBackFor(turn) ? this.#heard?.heartbeats : undefined;
       this.#heard = { turn, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
@@ -170,12 +172,12 @@ export class ClusterMember implements CoordinatorCalls {
     return this.#heard.heartbeats;
   }
 
-  /** Whether this node stood back before this turn, and nobody else took over. */
+  /** Whether this node resigned the previous term and no other node took over. */
   #hasStoodBackFor(turn: number): boolean {
     return this.#stoodBack?.turn === turn - 1;
   }
 
-  /** Callers within a short time share one question. Never rejects: without an answer, the last one stands. */
+  /** Caches the reports for `nodeReportsMilliseconds`. Never rejects: on failure it returns the previous reports. */
   async #askForReports(): Promise<ReadonlyMap<string, NodeReport>> {
     const now = this.#deps.clock.monotonic();
     const isFresh = this.#question && now - this.#question.askedAt < limits.nodeReportsMilliseconds;
@@ -208,16 +210,13 @@ export class ClusterMember implements CoordinatorCalls {
     }
   }
 
-  /** Answers the time until the next one. */
+  /** Sends one heartbeat, and returns the delay until the next. */
   async #beat(self: OwnDescription): Promise<number> {
     const { nodes, nodeId, stats: measure } = this.#deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
     if (registered === undefined && this.#hasJoined) {
-      throw new CairnError(
-        'failed_precondition',
-        'this node was removed from the cluster: it joins again when restarted',
-      );
+      throw new CairnError('failed_precondition', 'this node was removed from the cluster; restart it to join again');
     }
     if (registered?.url !== self.url || !this.#hasJoined) {
       await this.register({ ...self, nodeId, capacityBytes: stats.capacityBytes });
@@ -230,13 +229,13 @@ export class ClusterMember implements CoordinatorCalls {
     return pause;
   }
 
-  /** Whether another node is to take over first. */
+  /** Whether this node has just resigned, and is giving the other nodes time to take over. */
   #standsBack(): boolean {
     const since = this.#stoodBack?.at ?? Number.NEGATIVE_INFINITY;
     return this.#deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
   }
 
-  /** Writes down what has changed about the nodes. */
+  /** Runs the failure detector, and records offline nodes and changed capacities in the metadata. */
   async #judge(turn: number): Promise<void> {
     const { nodes } = this.#deps;
     const heartbeats = this.#heardAs(turn);
@@ -255,8 +254,8 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /**
-   * Where nobody is heard, most likely this node is what cannot be reached. Then another one is to judge. Only if none takes over
-   * the others are lost.
+   * If no peer sends heartbeats, this node is probably the unreachable one, so it resigns. It declares its peers
+   * offline only if it is elected again in the very next term.
    */
   async #refuseWhenDeaf(turn: number, heartbeats: Heartbeats): Promise<void> {
     const { nodes, nodeId, clock } = this.#deps;
@@ -269,6 +268,9 @@ export class ClusterMember implements CoordinatorCalls {
     this.#stoodBack = { turn, at: clock.monotonic() };
     await this.#stewardship.resign();
     const { url } = nodes.find(nodeId)!;
-    throw new CairnError('unavailable', `no other node is heard any more: can they reach this one at ${url}?`);
+    throw new CairnError(
+      'unavailable',
+      `no heartbeats from any other node: check that they can reach this node at ${url}`,
+    );
   }
 }

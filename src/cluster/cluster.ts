@@ -1,4 +1,4 @@
-// What a face may ask about the machines behind it, and what an operator may tell them. `member-cluster.ts` implements it.
+// The cluster as protocol handlers see it: status queries and operator commands. `member-cluster.ts` implements it.
 
 import type { BlobHash } from '../base/digest.js';
 import type { Condition, HealthReport } from '../base/health.js';
@@ -11,11 +11,11 @@ export type NodeState = (typeof nodeStates)[number];
 
 export interface NodeInfo {
   readonly nodeId: string;
-  /** `HOST:PORT` that it is reached at. */
+  /** The node's `HOST:PORT`. */
   readonly address: string;
   readonly roles: readonly NodeRole[];
   readonly state: NodeState;
-  /** Bytes it can hold: those it holds and those that are free. */
+  /** Used plus available bytes. */
   readonly capacityBytes: number;
   readonly usedBytes: number;
   readonly availableBytes: number;
@@ -32,7 +32,7 @@ export interface ClusterInfo {
 /** The health of the deployment. Each call runs the checks again, and takes a few seconds at most. */
 export interface ClusterHealthSource {
   report(): Promise<HealthReport>;
-  /** The conditions of this node alone. */
+  /** The conditions of this node only. */
   ownConditions(): Promise<Condition[]>;
   /** What would fail if the node were stopped now; empty if nothing would. `not_found` for an unknown node. */
   stopObstacles(nodeId: string): Promise<string[]>;
@@ -46,11 +46,11 @@ export interface RecoveryTask {
   readonly priority: RecoveryPriority;
   readonly state: 'waiting' | 'running' | 'completed';
   readonly totalChunks: number;
-  /** Chunks that were found in order. */
+  /** Chunks that are intact, or were repaired. */
   readonly verifiedChunks: number;
-  /** Copies that were missing or damaged, and were made again from others. */
+  /** Missing or damaged replicas that were rewritten from a good one. */
   readonly mendedCopies: number;
-  /** Chunks that were damaged or gone, and that no other copy could mend. */
+  /** Damaged or missing chunks of which no good replica exists. */
   readonly lostChunks: readonly BlobHash[];
   readonly startedAt: number;
 }
@@ -76,21 +76,21 @@ export interface LocatedReplica {
 
 export interface Cluster {
   info(): Promise<ClusterInfo>;
-  /** A node in maintenance takes no new blobs until that ends, also after a restart. `not_found` for an unknown node. */
+  /** A node in maintenance accepts no new blobs. The state survives restarts. `not_found` for an unknown node. */
   setMaintenance(nodeId: string, maintenance: boolean): Promise<NodeInfo>;
-  /** `no_node` when no node takes new blobs. */
+  /** Throws `no_node` if no node accepts new blobs. */
   refuseWrites(): void;
-  /** Has the copies of these chunks checked, and mended where that is possible. `not_found` when no node has one of them. */
+  /** Starts a task that verifies and repairs all replicas of the chunks. `not_found` if no node has one of them. */
   recover(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask>;
-  /** `not_found` for a task that is unknown, or was forgotten. */
+  /** `not_found` for an unknown or pruned task. */
   recoveryTask(taskId: string): RecoveryTask;
-  /** `maxBytesPerSecond` bounds what is moved. */
+  /** `maxBytesPerSecond` limits the transfer rate. */
   rebalance(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo>;
   rebalanceInfo(): RebalanceInfo;
-  /** How many online nodes are known to have each blob, at least. */
+  /** A lower bound on the number of online replicas of any blob. */
   copyCount(): number;
-  /** Names of the nodes that keep a blob. */
+  /** The ids of the nodes that store the blob. */
   replicasOf(blob: BlobHash): readonly string[];
-  /** Ends what runs in the background. */
+  /** Stops background work. */
   close(): Promise<void>;
 }

@@ -1,10 +1,11 @@
-// What nodes ask of the steward. `server/` makes calls over the network of it, and tests and simulations call each other.
+// The coordinator's interface to the other nodes. `server/` implements it over RPC; tests and simulations call it
+// directly.
 
 import type { NodeReport, NodeStats } from './heartbeats.js';
 
-/** The turn says which steward is meant: `unavailable` when the node that is asked is not that one. */
+/** A call fails with `unavailable` unless the callee is the coordinator of the given term. */
 export interface CoordinatorCalls {
-  /** Answers how many milliseconds later the next heartbeat is due. */
+  /** Returns the number of milliseconds until the next heartbeat is due. */
   heartbeat(turn: number, nodeId: string, stats: NodeStats): Promise<number>;
   reports(turn: number): Promise<readonly NodeReport[]>;
 }

@@ -1,6 +1,9 @@
-// Who looks after the cluster. The steward is the node in the row `cluster/steward`, which it writes again and again. When no
-// other node has seen that for a while, by its own clock, one of them takes over and counts up the turn. For a moment two nodes
-// may believe that they are the steward. This does no harm: transactions with `compare` fail for the earlier one.
+// Coordinator election by term. The coordinator is the node named in the row `cluster/steward`, which it renews with
+// every heartbeat. A node that sees no renewal for `coordinatorSilenceMillisecondsMax`, by its own monotonic clock,
+// takes over with a compare-and-swap and increments the term.
+//
+// Two nodes may briefly both believe that they are the coordinator. That is safe because the row is a fencing token: a
+// transaction that includes `compare()` fails for the older term.
 
 import type { Clock } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
@@ -13,18 +16,18 @@ import { nodesPrefix } from './node-rows.js';
 
 export interface StewardshipDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  /** Those under `cluster/`. */
+  /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly nodeId: string;
-  /** No other process reaches the metadata. Then this node is the steward, and nobody needs to see that again and again. */
+  /** True if no other process uses the metadata. This node is then the coordinator, and skips the renewals. */
   readonly isAlone: boolean;
 }
 
 export interface Steward {
-  /** Empty when the last one has resigned. */
+  /** Empty after the coordinator has resigned. */
   readonly nodeId: string;
-  /** Grows with each node that takes over. */
+  /** Incremented by each election. */
   readonly turn: number;
 }
 
@@ -33,35 +36,35 @@ const key = textKey(stewardKey);
 
 export class Stewardship {
   readonly #deps: StewardshipDeps;
-  /** What this node has written while it is the steward. */
+  /** The row that this node wrote, while it is the coordinator. */
   #held: { readonly turn: number; readonly value: Uint8Array; readonly renewedAt: number } | undefined;
-  /** The row as this node saw it last, and when it saw it first. */
+  /** The latest revision of the row, and when this node first saw it. */
   #seen: { readonly revision: number; readonly at: number } | undefined;
 
   constructor(deps: StewardshipDeps) {
     this.#deps = deps;
   }
 
-  /** As the metadata says; undefined before the first one. */
+  /** The coordinator according to the metadata; undefined before the first election. */
   get steward(): Steward | undefined {
     const row = this.#deps.rows.get(stewardKey);
     return row && decodeSteward(row.value);
   }
 
-  /** The turn of this node; undefined unless it is the steward. */
+  /** Undefined unless this node is the coordinator. */
   get turn(): number | undefined {
     const held = this.#held;
     const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
     return isFresh ? held.turn : undefined;
   }
 
-  /** Holds in a transaction as long as no other node has taken over. `unavailable` on a node that is not the steward. */
+  /** A condition that holds until another node takes over. Throws `unavailable` unless this node is the coordinator. */
   compare(): Compare {
-    if (this.#held === undefined) throw new CairnError('unavailable', 'this node does not look after the cluster');
+    if (this.#held === undefined) throw new CairnError('unavailable', 'this node is not the coordinator');
     return { key, target: 'value', is: '=', value: this.#held.value };
   }
 
-  /** Renews the row, or takes over where that is due. To be called with every heartbeat, and never twice at once. */
+  /** Renews the row, or takes over if it has expired. Call this with every heartbeat, and never concurrently. */
   async look(): Promise<void> {
     const { kv, rows, clock, nodeId, isAlone } = this.#deps;
     const now = clock.monotonic();
@@ -73,7 +76,7 @@ export class Stewardship {
       return;
     }
     if (!rows.isCurrent) {
-      // The steward may have renewed its row unseen.
+      // This node may have missed renewals.
       this.#seen = undefined;
       return;
     }
@@ -81,7 +84,7 @@ export class Stewardship {
     const revision = row?.revision ?? 0;
     if (this.#seen?.revision !== revision) this.#seen = { revision, at: now };
     const last = row && decodeSteward(row.value);
-    // A steward of this name is this node before its restart.
+    // A coordinator with this node's id is this node before its restart.
     const isRegistered = last !== undefined && rows.get(nodesPrefix + last.nodeId) !== undefined;
     const isVacant = isAlone || !isRegistered || last.nodeId === nodeId;
     if (!isVacant && now - this.#seen.at < limits.coordinatorSilenceMillisecondsMax) return;
@@ -91,7 +94,7 @@ export class Stewardship {
     if (succeeded) this.#held = { turn, value, renewedAt: now };
   }
 
-  /** Lets another node take over at once. */
+  /** Lets another node take over immediately. */
   async resign(): Promise<void> {
     if (this.#held === undefined) return;
     const value = encodeSteward({ nodeId: '', turn: this.#held.turn });

@@ -1,4 +1,4 @@
-// What changes in the metadata of a machine that was a cluster of its own when it becomes the first node of a larger one.
+// Converts the metadata of a standalone server into that of the first node of a cluster.
 
 import { absent, prefixRange, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
@@ -6,17 +6,17 @@ import { stewardKey } from './coordinator-election.js';
 import { nodesPrefix } from './node-rows.js';
 import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 
-/** May be called again. */
+/** Idempotent. */
 export async function becomeFirstOfMany(kv: KvStore): Promise<void> {
-  // The machine may get another name, and would then seem to be a node that is gone, and is waited for. It registers itself when it
-  // starts.
+  // The server may join under a new node id, and the cluster would then wait for the old one as for an offline node.
+  // The server registers again when it starts.
   const forget = [prefixRange(textKey(nodesPrefix)), { start: textKey(stewardKey) }].map(
     (range) => ({ kind: 'delete', range }) as const,
   );
   const key = textKey(settingsKey);
   await kv.txn({
     compares: [absent(key)],
-    // From now on there is somewhere to keep copies.
+    // Enables replication, now that there will be other nodes.
     success: [...forget, { kind: 'put', key, value: encodeSettings(newClusterSettings) }],
     failure: forget,
   });

@@ -1,14 +1,14 @@
-// What the steward remembers of the nodes' heartbeats. It is in memory alone: a new steward begins anew, as if it had just heard
-// from everybody.
+// The coordinator's failure detector. Its state is in memory only: a new coordinator starts as if every node had just
+// sent a heartbeat.
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
 
-/** What a node tells with each heartbeat. */
+/** The payload of a heartbeat. */
 export interface NodeStats {
   readonly activeStreams: number;
   readonly connectedClients: number;
-  /** Parts of what the machine has, from 0 to 1. */
+  /** Fractions of the machine's total, from 0 to 1. */
   readonly cpuUsage: number;
   readonly memoryUsage: number;
   readonly capacityBytes: number;
@@ -17,16 +17,16 @@ export interface NodeStats {
 }
 
 export interface Heartbeat {
-  /** When it came, in milliseconds of Unix time. */
+  /** Time of arrival, in milliseconds of Unix time. */
   readonly time: number;
   readonly stats: NodeStats;
 }
 
-/** What only the steward knows of a node. */
+/** What only the coordinator knows about a node. */
 export interface NodeReport {
   readonly nodeId: string;
   readonly isSuspect: boolean;
-  /** Undefined before the first one. */
+  /** Undefined until the first heartbeat arrives. */
   readonly heartbeat: Heartbeat | undefined;
 }
 
@@ -46,15 +46,15 @@ export class Heartbeats {
     this.#expectedAt = clock.monotonic();
   }
 
-  /** How often a node should be heard. */
+  /** The heartbeat interval, which grows with the number of nodes. */
   get intervalMilliseconds(): number {
     return Math.max(limits.heartbeatMilliseconds, this.#heard.size * limits.heartbeatMillisecondsPerNode);
   }
 
-  /** These are the nodes now; to be called once in each interval. New ones have as much time as those just heard. */
+  /** Sets the monitored nodes; call this once per interval. A new node counts as having just sent a heartbeat. */
   expect(nodeIds: readonly string[]): void {
     const now = this.#clock.monotonic();
-    // If this process did not run for a while, it could not hear anybody.
+    // Time during which this process was paused does not count against the nodes.
     const pause = now - this.#expectedAt;
     const missed = pause > 2 * this.intervalMilliseconds ? pause : 0;
     const fresh = { at: now, heartbeat: undefined };

@@ -1,4 +1,4 @@
-// A `BlobStore` that takes no new blobs while its node is in maintenance: `no_node`. Everything else passes.
+// A `BlobStore` that rejects writes with `no_node` while its node is in maintenance, and forwards everything else.
 
 import type {
   BlobSource,
@@ -31,7 +31,9 @@ export class MaintenanceStore extends ForwardingStore {
     return this.#unlessRefused(() => this.store.writeMany(blobs, options));
   }
 
-  /** Also what was under way when maintenance began is refused: whoever takes the blobs elsewhere may have passed it over. */
+  /**
+   * Also rejects a write that was in flight when maintenance began: a migration of the node's blobs may have missed it.
+   */
   async #unlessRefused<T>(write: () => Promise<T>): Promise<T> {
     this.#node.refuseWrites();
     const written = await write();

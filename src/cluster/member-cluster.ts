@@ -1,4 +1,4 @@
-// The cluster as one of its nodes knows it, for faces and operators. Any node does, for any question and any command.
+// Implements `Cluster` on a member node. Any node can serve any query or command.
 
 import type { BlobHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
@@ -27,13 +27,13 @@ export interface MemberClusterDeps {
   readonly recovery: Pick<Recovery, 'start' | 'find' | 'close'>;
   readonly tasks: Pick<Tasks, 'find' | 'close'>;
   readonly rebalancing: Rebalancing;
-  /** Undefined where each node keeps its own blobs alone. */
+  /** Undefined if blobs are not replicated. */
   readonly keepers?: Pick<Cluster, 'copyCount' | 'replicasOf'> | undefined;
-  /** Of this node, now. */
+  /** The current statistics of this node. */
   readonly stats: () => Promise<NodeStats>;
   /** As `Cluster.refuseWrites`. */
   readonly refuseWrites: () => void;
-  /** Chunks of all files, each counted as often as files list it. */
+  /** The number of chunks in all files, counting each occurrence. */
   readonly chunkCount: () => Promise<number>;
 }
 
@@ -51,7 +51,7 @@ export class MemberCluster implements Cluster {
     const [alone] = nodes;
     return {
       clusterId,
-      // A node alone has the chunks of all files, and tells them apart from other blobs.
+      // A single node has every chunk, so it can report chunks instead of all blobs.
       nodes: alone !== undefined && nodes.length === 1 ? [{ ...alone, chunkCount: await chunkCount() }] : nodes,
     };
   }
@@ -74,7 +74,10 @@ export class MemberCluster implements Cluster {
     const task = tasks.find(taskId);
     if (task?.recovery === undefined || task.nodeId === nodeId) return recovery.find(taskId);
     if (task.phase !== 'completed' && !nodes.find(task.nodeId)?.isOnline) {
-      throw new CairnError('not_found', `${task.nodeId} is gone, and has not ended this task: start it again`);
+      throw new CairnError(
+        'not_found',
+        `${task.nodeId} went offline before it finished this task: start the task again`,
+      );
     }
     const { phase, done, total, startedAt } = task;
     return {

@@ -1,19 +1,20 @@
-// Finds clusters whose key prefixes in one etcd contain each other, such as `cairn/` and `cairn/staging/`. The outer cluster takes the
-// keys of the inner one for its own, and an import deletes them. A cluster is recognised by the key that holds its id.
+// Detects clusters whose etcd key prefixes are nested, such as `cairn/` and `cairn/staging/`. The outer cluster would
+// treat the keys of the inner one as its own, and an import would delete them. A cluster is recognised by the key that
+// holds its id.
 
 import { CairnError } from '../base/errors.js';
 import { everyKey, keyText, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
 import { clusterIdKey } from './cluster-id.js';
 
-/** Whether a cluster keeps its keys below this prefix of the store. */
+/** Whether a cluster stores its keys under this prefix. */
 export async function hasClusterAt(kv: Pick<KvStore, 'get'>, prefix: string): Promise<boolean> {
   const row = await kv.get(textKey(prefix + clusterIdKey));
   // A file or a pin may have a name that ends like the key.
   return row !== undefined && /^cairn-[0-9a-f]{12}$/.test(keyText(row.value));
 }
 
-/** Fails with `failed_precondition` if another cluster has keys among those of this store. Reads all keys of an etcd. */
+/** Fails with `failed_precondition` if another cluster is nested in this store. On etcd this scans all keys. */
 export async function refuseInnerCluster(kv: Pick<KvStore, 'get' | 'range' | 'status'>): Promise<void> {
   if ((await kv.status()).engine !== 'etcd') return;
   let after: Uint8Array | undefined;
@@ -24,7 +25,7 @@ export async function refuseInnerCluster(kv: Pick<KvStore, 'get' | 'range' | 'st
       if (rest === '' || !(await hasClusterAt(kv, rest))) continue;
       throw new CairnError(
         'failed_precondition',
-        `another cluster keeps its keys in etcd inside the prefix of this one, below ${JSON.stringify(rest)}: ` +
+        `another cluster stores its keys in etcd inside this cluster's prefix, under ${JSON.stringify(rest)}: ` +
           'give each cluster an --etcd-prefix that does not begin with that of the other',
       );
     }

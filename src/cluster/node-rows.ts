@@ -1,5 +1,4 @@
-// The rows of the metadata that say which nodes there are (docs/FORMATS.md, "The cluster in the metadata"). Whether a node is in
-// maintenance stands in a row of its own.
+// The node registry's rows in the metadata (docs/reference/formats.md). A node's maintenance flag is a separate row.
 
 import { CairnError } from '../base/errors.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
@@ -7,36 +6,35 @@ import { textKey } from '../meta/keys.js';
 import type { Txn } from '../meta/kv.js';
 import { type NodeRole, type NodeState, nodeRoles } from './cluster.js';
 
-/** What a node says of itself. */
+/** What a node registers about itself. */
 export interface NodeDescription {
   readonly nodeId: string;
-  /** Of its ordinary port, as clients and other nodes reach it. */
+  /** The URL at which clients and peers reach the node. */
   readonly url: string;
   readonly roles: readonly NodeRole[];
-  /** What fails together, such as a rack; copies are kept in different ones. Empty when nothing is known. */
+  /** The failure domain, such as a rack. Replicas are placed in different zones. Empty if unknown. */
   readonly zone: string;
   readonly capabilities: readonly string[];
-  /** Bytes that it can hold. */
   readonly capacityBytes: number;
 }
 
 export interface NodeRow extends NodeDescription {
-  /** Whether the steward hears from it. */
+  /** Whether the coordinator receives the node's heartbeats. */
   readonly isOnline: boolean;
-  /** Since when that is so, in milliseconds of Unix time. */
+  /** When `isOnline` last changed, in milliseconds of Unix time. */
   readonly since: number;
   readonly isDraining: boolean;
 }
 
 export interface ClusterNode extends NodeDescription, Pick<NodeRow, 'isOnline' | 'since'> {
-  /** What an operator has ordered comes first: a node in maintenance may be offline. */
+  /** A state set by an operator takes precedence: a node in maintenance may also be offline. */
   readonly state: NodeState;
 }
 
 export const nodesPrefix = 'cluster/nodes/';
 export const maintenancePrefix = 'cluster/maintenance/';
 
-/** Removes a node from the list of nodes. */
+/** Removes a node from the registry. */
 export function forgetNodeTxn(nodeId: string): Txn {
   const keys = [nodesPrefix, maintenancePrefix].map((prefix) => textKey(prefix + nodeId));
   return { success: keys.map((start) => ({ kind: 'delete', range: { start } })) };
@@ -46,7 +44,7 @@ export function encodeNodeRow({ nodeId: _, isOnline, isDraining, capacityBytes, 
   return encodeJsonRow({ version: 1, ...row, capacity: capacityBytes, online: isOnline, draining: isDraining });
 }
 
-/** `corrupt` for a row that `encodeNodeRow` did not make. */
+/** Throws `corrupt` for an invalid row. */
 export function decodeNodeRow(nodeId: string, value: Uint8Array): NodeRow {
   const { version, url, roles, zone, capabilities, since, ...row } = decodeJsonRow(value) as {
     readonly version: number;
@@ -59,7 +57,7 @@ export function decodeNodeRow(nodeId: string, value: Uint8Array): NodeRow {
     readonly online: boolean;
     readonly draining: boolean;
   };
-  if (version !== 1) throw new CairnError('corrupt', `the row of the node ${nodeId} cannot be read`);
+  if (version !== 1) throw new CairnError('corrupt', `cannot decode the metadata row of node ${nodeId}`);
   return {
     ...{ nodeId, url, zone, capabilities, since },
     roles: nodeRoles.filter((role) => roles.includes(role)),
@@ -69,7 +67,7 @@ export function decodeNodeRow(nodeId: string, value: Uint8Array): NodeRow {
   };
 }
 
-/** Without a steward's knowledge, so never `suspect`. */
+/** Never `suspect`, which only the coordinator can know. */
 export function stateOf({ isOnline, isDraining }: NodeRow, isInMaintenance: boolean): NodeState {
   if (isInMaintenance) return 'maintenance';
   if (isDraining) return 'draining';

@@ -1,5 +1,5 @@
-// The nodes of a cluster as the metadata has them, and the commands that change that. Every node has all of them in memory, so any
-// node does for any command about any other.
+// The node registry and the commands that change it. Every node mirrors the whole registry from the metadata, so any
+// node can run a command about any other.
 
 import { Listeners } from '../base/async/listeners.js';
 import { untilTrue } from '../base/async/until-true.js';
@@ -25,7 +25,7 @@ import {
 
 export interface NodesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  /** Those under `cluster/`. */
+  /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -36,7 +36,7 @@ export class Nodes {
   readonly #listeners = new Listeners();
   readonly #stopFollowing: () => void;
   #list: readonly ClusterNode[] = [];
-  /** What `#list` was made from. */
+  /** A fingerprint of the rows that `#list` was built from. */
   #source = '';
 
   constructor(deps: NodesDeps) {
@@ -45,7 +45,7 @@ export class Nodes {
     this.#follow();
   }
 
-  /** In order of names. The same array until something changes. */
+  /** Sorted by id. Returns the same array until the registry changes. */
   list(): readonly ClusterNode[] {
     return this.#list;
   }
@@ -54,24 +54,24 @@ export class Nodes {
     return this.#list.find((node) => node.nodeId === nodeId);
   }
 
-  /** Calls back after every change of `list`. Returns a function that stops that. */
+  /** Calls back after every change of `list`. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }
 
-  /** `no_node` while the node is in maintenance. */
+  /** Throws `no_node` if the node is in maintenance. */
   refuseWrites(nodeId: string): void {
     if (this.#deps.rows.get(maintenancePrefix + nodeId) === undefined) return;
-    throw new CairnError('no_node', 'the node is in maintenance and takes nothing new');
+    throw new CairnError('no_node', 'the node is in maintenance and accepts no writes');
   }
 
-  /** The same where nodes take what others do not: `no_node` while all are in maintenance. */
+  /** Throws `no_node` if all nodes are in maintenance. For deployments in which other nodes can take over a write. */
   refuseWritesOfAll(): void {
     if (this.#list.length === 0 || this.#list.some(({ state }) => state !== 'maintenance')) return;
-    throw new CairnError('no_node', 'all nodes are in maintenance and take nothing new');
+    throw new CairnError('no_node', 'all nodes are in maintenance and accept no writes');
   }
 
-  /** Adds a node, or says anew what a node of that name is; what operators have ordered for it stays. */
+  /** Adds a node or updates its description. Its maintenance and draining states are preserved. */
   async register(node: NodeDescription): Promise<void> {
     checkDescription(node);
     const since = this.#deps.clock.now();
@@ -83,14 +83,14 @@ export class Nodes {
     }));
   }
 
-  /** Forgets a node. `not_found` when there is none of that name. */
+  /** `not_found` for an unknown node. */
   async remove(nodeId: string): Promise<void> {
     this.#found(nodeId);
     await this.#deps.kv.txn(forgetNodeTxn(nodeId));
     await this.#until(() => this.find(nodeId) === undefined);
   }
 
-  /** A node in maintenance takes no new blobs until that ends. `not_found` when there is no node of that name. */
+  /** A node in maintenance accepts no new blobs. `not_found` for an unknown node. */
   async setMaintenance(nodeId: string, isWanted: boolean): Promise<ClusterNode> {
     this.#found(nodeId);
     const key = textKey(maintenancePrefix + nodeId);
@@ -102,24 +102,24 @@ export class Nodes {
     return this.#found(nodeId);
   }
 
-  /** The blobs of a draining node go to others. `not_found` when there is no node of that name. */
+  /** A draining node hands its blobs off to other nodes. `not_found` for an unknown node. */
   async setDraining(nodeId: string, isDraining: boolean): Promise<ClusterNode> {
     await this.#change(nodeId, (row) => row && (row.isDraining === isDraining ? row : { ...row, isDraining }));
     return this.#found(nodeId);
   }
 
-  /** Does nothing when the node is gone, has changed at this moment, or a compare does not hold. */
+  /** Does nothing if the node is unknown, its row changes concurrently, or one of `compares` fails. */
   async setOnline(nodeId: string, isOnline: boolean, compares: readonly Compare[] = []): Promise<void> {
     const since = this.#deps.clock.now();
     await this.#put(nodeId, (row) => row && (row.isOnline === isOnline ? row : { ...row, isOnline, since }), compares);
   }
 
-  /** Like `setOnline`. */
+  /** Best effort, like `setOnline`. */
   async setCapacity(nodeId: string, capacityBytes: number, compares: readonly Compare[]): Promise<void> {
     await this.#put(nodeId, (row) => row && { ...row, capacityBytes }, compares);
   }
 
-  /** Like `setOnline`. */
+  /** Best effort, like `setOnline`. */
   async dropCapability(nodeId: string, name: string): Promise<void> {
     await this.#put(nodeId, (row) => {
       if (!row?.capabilities.includes(name)) return row;
@@ -131,7 +131,7 @@ export class Nodes {
     this.#stopFollowing();
   }
 
-  /** `next` is as in `#put`. `not_found` when it gives undefined. */
+  /** Retries `#put` until it commits. `not_found` if `next` returns undefined. */
   async #change(nodeId: string, next: (row: NodeRow | undefined) => NodeRow | undefined): Promise<void> {
     await untilCommitted(this.#deps, async () => {
       const before = this.#row(nodeId);
@@ -143,7 +143,9 @@ export class Nodes {
     });
   }
 
-  /** `next` gives the node's new row, the same row where nothing is to change, or undefined for a node that must exist. */
+  /**
+   * One compare-and-swap. `next` returns the new row, the same row for no change, or undefined if the node is missing.
+   */
   async #put(
     nodeId: string,
     next: (row: NodeRow | undefined) => NodeRow | undefined,
@@ -174,7 +176,9 @@ export class Nodes {
     return node;
   }
 
-  /** Waits until the followed rows show a change that was made. Gives up when they are cut off, since it was made all the same. */
+  /**
+   * Waits until the mirrored rows show a committed change. A timeout is not an error, since the change is committed.
+   */
   async #until(isSeen: () => boolean): Promise<void> {
     const { rows, clock } = this.#deps;
     await untilTrue(isSeen, (listener) => rows.onChange(listener), clock, limits.ownChangeMillisecondsMax);
@@ -198,7 +202,7 @@ export class Nodes {
   }
 }
 
-/** The part after the second slash. */
+/** Returns what follows the second slash. */
 function nameIn(key: Uint8Array): string {
   return new TextDecoder().decode(key).split('/').slice(2).join('/');
 }
@@ -207,14 +211,15 @@ function checkDescription({ nodeId, url, roles, zone, capabilities }: NodeDescri
   const refuse = (message: string) => {
     throw new CairnError('invalid_argument', message);
   };
-  if (nodeId === '') refuse('a node needs a name');
+  if (nodeId === '') refuse('the node id must not be empty');
   if (!URL.canParse(url) || !/^https?:$/.test(new URL(url).protocol)) {
-    refuse(`${JSON.stringify(url)} is no address of a node: expected http://HOST:PORT`);
+    refuse(`invalid node URL ${JSON.stringify(url)}: expected http://HOST:PORT`);
   }
-  if (roles.length === 0) refuse('a node is a master, a datanode, or both');
-  if (capabilities.length > limits.nodeCapabilitiesCountMax) refuse('the node names too many capabilities');
+  if (roles.length === 0) refuse('a node must have the role master, datanode, or both');
+  if (capabilities.length > limits.nodeCapabilitiesCountMax) refuse('the node has too many capabilities');
   const tooLong = [nodeId, url, zone, ...capabilities].some((text) => text.length > limits.nodeTextCharactersMax);
-  if (tooLong) refuse(`a text about a node is longer than ${limits.nodeTextCharactersMax} characters`);
+  if (tooLong)
+    refuse(`a node's id, URL, zone and capabilities must not exceed ${limits.nodeTextCharactersMax} characters`);
 }
 
 export function noNode(nodeId: string): CairnError {

@@ -1,15 +1,15 @@
-// Moving blobs until all nodes are equally full.
+// Rebalancing moves blobs until all nodes are equally full.
 
 import type { Clock } from '../base/clock.js';
 import type { RebalanceInfo, RebalanceStrategy } from './cluster.js';
 
 export interface Rebalancing {
-  /** `maxBytesPerSecond` bounds what is moved. */
+  /** `maxBytesPerSecond` limits the transfer rate. */
   start(strategy: RebalanceStrategy, maxBytesPerSecond: number | undefined): Promise<RebalanceInfo>;
   info(): RebalanceInfo;
 }
 
-/** Where every node keeps its own blobs there is nothing to move, so that this is complete at once. */
+/** Rebalancing without replication: there is nothing to move, so it completes immediately. */
 export class NothingToMove implements Rebalancing {
   readonly #clock: Pick<Clock, 'now'>;
   #info: RebalanceInfo = {

@@ -1,5 +1,6 @@
-// Checks chunks by reading them whole, since the store verifies every block that it reads. In a cluster all copies are read, and
-// those mended that need it. One task runs at a time, the most urgent first; completed tasks are remembered for a while.
+// Recovery tasks, which verify chunks on an operator's request. Reading a chunk in full verifies it, because the store
+// checks every block that it reads. A cluster reads all replicas and repairs the bad ones. Tasks run one at a time,
+// highest priority first, and the most recent completed ones stay queryable.
 
 import { refuseWhenCanceled } from '../base/async/interruptible.js';
 import { blobPieces } from '../base/blob-pieces.js';
@@ -11,23 +12,23 @@ import { limits } from '../base/limits.js';
 import { type Random, uniqueName } from '../base/random.js';
 import { type RecoveryPriority, type RecoveryTask, recoveryPriorities } from './cluster.js';
 
-/** How a chunk was found, and left. */
+/** The result of verifying a chunk. */
 export interface ChunkCondition {
-  /** There is a whole copy. */
+  /** At least one replica is intact. */
   readonly isWhole: boolean;
-  /** How many copies were made again. */
+  /** The number of replicas that were repaired. */
   readonly mendedCopies: number;
 }
 
 export interface RecoveryDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open'>;
-  /** Reads all copies of a chunk, and makes those again that are missing or damaged. Undefined where there is one copy of each. */
+  /** Reads all replicas of a chunk, and rewrites the missing and damaged ones. Undefined without replication. */
   readonly mend?: ((chunk: BlobHash, signal: AbortSignal) => Promise<ChunkCondition>) | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  /** A task begins when this has resolved. */
+  /** Awaited before a task is queued. */
   readonly onStart?: ((task: RecoveryTask) => Promise<void>) | undefined;
-  /** Told of every step of every task that follows. */
+  /** Called whenever a task makes progress. */
   readonly onProgress?: ((task: RecoveryTask) => void) | undefined;
 }
 
@@ -38,7 +39,7 @@ type Task = { -readonly [Key in keyof RecoveryTask]: RecoveryTask[Key] } & {
 
 export class Recovery {
   readonly #deps: RecoveryDeps;
-  /** In the order in which they came. */
+  /** In order of arrival. */
   readonly #tasks = new Map<string, Task>();
   #running: Promise<void> | undefined;
   readonly #closing = new AbortController();
@@ -47,7 +48,7 @@ export class Recovery {
     this.#deps = deps;
   }
 
-  /** `not_found` names the first chunk that is not here, and nothing is begun. `overloaded` when too many wait. */
+  /** Queues a task. Fails with `not_found` for the first missing chunk, or with `overloaded` if the queue is full. */
   async start(chunks: readonly BlobHash[], priority: RecoveryPriority): Promise<RecoveryTask> {
     const { store, clock, random } = this.#deps;
     const stats = await store.stat(chunks);
@@ -80,7 +81,7 @@ export class Recovery {
     return { ...task };
   }
 
-  /** Ends the running task early. Resolves when no chunk is being read. */
+  /** Interrupts the running task, and waits for its read in flight. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#running;
@@ -128,13 +129,13 @@ export class Recovery {
       if (mend !== undefined) return await mend(chunk, signal);
       return { isWhole: await isWholeIn(store, chunk, signal), mendedCopies: 0 };
     } catch {
-      // The disk cannot read it: lost for now.
+      // A read error counts as a loss, although it may be temporary.
       return { isWhole: false, mendedCopies: 0 };
     }
   }
 }
 
-/** Whether a store has a chunk, and all its bytes. Fails as reading does, unless the chunk is damaged. */
+/** Whether the store has an intact copy of the chunk. Rethrows read errors other than `corrupt`. */
 export async function isWholeIn(
   store: Pick<BlobStore, 'open'>,
   chunk: BlobHash,

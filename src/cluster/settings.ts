@@ -1,5 +1,5 @@
-// What operators decide for the whole cluster. Groups from before there were copies have no such row, and copy nothing until an
-// operator says so.
+// Cluster-wide settings. A cluster that was created before replication existed has no settings row, and replicates
+// nothing until an operator sets a replication factor.
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -7,7 +7,7 @@ import type { FollowedRows } from '../meta/followed-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 
 export interface ClusterSettings {
-  /** How many nodes keep each blob, as far as there are so many. */
+  /** The replication factor. A cluster with fewer nodes stores a replica on each. */
   readonly replicas: number;
 }
 
@@ -15,15 +15,18 @@ export const settingsKey = 'cluster/settings';
 
 export const newClusterSettings: ClusterSettings = { replicas: 3 };
 
-/** `invalid_argument` for settings that cannot be. */
+/** Throws `invalid_argument` for invalid settings. */
 export function encodeSettings({ replicas }: ClusterSettings): Uint8Array {
   if (!Number.isInteger(replicas) || replicas < 1 || replicas > limits.replicasCountMax) {
-    throw new CairnError('invalid_argument', `each blob has 1 to ${limits.replicasCountMax} copies, not ${replicas}`);
+    throw new CairnError(
+      'invalid_argument',
+      `the number of replicas must be between 1 and ${limits.replicasCountMax}, not ${replicas}`,
+    );
   }
   return encodeJsonRow({ version: 1, replicas });
 }
 
-/** Undefined where each node keeps its own blobs. */
+/** Undefined if replication is not enabled. */
 export function settingsIn(rows: Pick<FollowedRows, 'get'>): ClusterSettings | undefined {
   const row = rows.get(settingsKey);
   if (row === undefined) return undefined;

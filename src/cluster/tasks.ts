@@ -1,5 +1,5 @@
-// How far the work is that goes on by itself. It stands in the metadata, so that every node can tell. Progress is written once a
-// second at most, and tasks that are over are forgotten when there are many.
+// The progress of background tasks, stored in the metadata so that any node can report it. Progress is written at most
+// once a second. The oldest completed tasks are pruned when there are more than `recoveryTasksCountMax`.
 
 import { type Clock, sleep } from '../base/clock.js';
 import { type BlobHash, hashLength, toHash } from '../base/digest.js';
@@ -17,12 +17,12 @@ export interface ClusterTask {
   readonly phase: 'waiting' | 'running' | 'completed';
   readonly done: number;
   readonly total: number;
-  /** Milliseconds of Unix time, as are those below. */
+  /** Milliseconds of Unix time, like `changedAt`. */
   readonly startedAt: number;
   readonly changedAt: number;
-  /** The node that does the work. */
+  /** The node that runs the task. */
   readonly nodeId: string;
-  /** What more there is to say of a recovery. */
+  /** Set for a recovery task. */
   readonly recovery?: Pick<RecoveryTask, 'priority' | 'mendedCopies' | 'lostChunks'> | undefined;
 }
 
@@ -32,10 +32,10 @@ export interface TasksDeps {
   /** This node. */
   readonly nodeId: string;
   readonly kv: Pick<KvStore, 'txn'>;
-  /** Those under `cluster/`. */
+  /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>;
   readonly clock: Clock;
-  /** Told that progress could not be written. */
+  /** Called when progress could not be written. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -44,7 +44,7 @@ export const tasksPrefix = 'cluster/tasks/';
 export class Tasks {
   readonly #deps: TasksDeps;
   readonly #stopping = new AbortController();
-  /** What is still to be written, by id. */
+  /** Reports that are not written yet, by task id. */
   readonly #changed = new Map<string, ClusterTask>();
   #writing: Promise<void> | undefined;
 
@@ -52,7 +52,7 @@ export class Tasks {
     this.#deps = deps;
   }
 
-  /** Forgets what this node had begun before it stopped: nobody goes on with it. */
+  /** Deletes the tasks that this node left unfinished when it last stopped. No node resumes them. */
   async forgetUnfinished(): Promise<void> {
     const { kv, rows, nodeId } = this.#deps;
     const left = [...rows.under(tasksPrefix)].filter(({ value }) => {
@@ -67,17 +67,17 @@ export class Tasks {
     return row && decodeTask(row.value);
   }
 
-  /** Calls back after every change of any task, or of another row. Returns a function that stops that. */
+  /** Calls back after any row under `cluster/` has changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     return this.#deps.rows.onChange(listener);
   }
 
-  /** Resolves when any node can be asked for the new task. */
+  /** Resolves when the task is stored, so that any node can find it. */
   async begin(task: TaskReport): Promise<void> {
     await this.#deps.kv.txn({ success: [put(this.#now(task))] });
   }
 
-  /** Tells every node, soon. */
+  /** Queues a progress update. */
   report(task: TaskReport): void {
     this.#changed.set(task.taskId, this.#now(task));
     this.#writing ??= this.#write();
@@ -106,7 +106,7 @@ export class Tasks {
     this.#writing = undefined;
   }
 
-  /** Deletes of the tasks that ended first, where there are too many. */
+  /** Returns operations that delete the oldest completed tasks beyond the limit. */
   #forgotten(written: readonly ClusterTask[]): Operation[] {
     const rows = [...this.#deps.rows.under(tasksPrefix)];
     const ended = rows
@@ -133,7 +133,7 @@ function encodeTask({ recovery, ...task }: ClusterTask): Uint8Array {
   return encodeJsonRow({ version: 1, ...task, recovery: { priority, mendedCopies, lost } });
 }
 
-/** `corrupt` for a row that `Tasks` did not write. */
+/** Throws `corrupt` for an invalid row. */
 export function decodeTask(value: Uint8Array): ClusterTask {
   const { recovery, ...task } = decodeJsonRow(value) as Omit<ClusterTask, 'recovery'> & {
     readonly recovery?: Pick<RecoveryTask, 'priority' | 'mendedCopies'> & { readonly lost: string };

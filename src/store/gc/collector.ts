@@ -1,9 +1,9 @@
-// Collects parts that nothing needs any more, and so gives back their space. What a deleted file or an upload that failed had needed
-// is looked at soon after. All parts are looked at some time after the start, once a day, and when `collectAll` is called:
-// that finds what was left over when a process stopped. One collection runs at a time.
+// The garbage collector: mark and sweep over the collectable blobs. It schedules two kinds of run, one at a time:
+//   - an incremental run, soon after a root is released (a deleted file, a failed upload), over the blobs of that root;
+//   - a full scan, shortly after startup, once a day and on `collectAll`, which also finds garbage left by a crash.
 //
-// Roots are read from the metadata. If that were lost, or another was opened beside the store, every part would seem to be
-// garbage; so nothing is collected unless the witness knows the metadata.
+// GC roots are rows of the metadata. With lost or foreign metadata every collectable blob would look like garbage, so
+// each run first checks the metadata with the rollback guard.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../../base/async/background-time.js';
@@ -33,20 +33,20 @@ export interface CollectorDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
   readonly witness: Pick<MetadataRollbackGuard, 'trust'> & {
-    /** Like `MetadataRollbackGuard.check`. Awaits `rest` now and then if it takes long. */
+    /** Like `MetadataRollbackGuard.check`. A long check awaits `rest` periodically. */
     check(rest: () => Promise<void>): Promise<void>;
   };
-  /** Whether it falls to this server to look at all parts now and then, as it does to one of those that share them. */
+  /** Whether this server runs the periodic full scans. Of the servers that share blobs, only one does. */
   scansAll(): boolean;
-  /** The metadata is not trusted, which has its own report. Collections fail until an operator acts. */
+  /** True while the metadata is distrusted, which is reported elsewhere. GC fails until an operator acts. */
   isSuspended(): boolean;
   readonly onCollected: (collected: Collected) => void;
-  /** Told why a collection in the background failed, unless the one before it failed in the same way. */
+  /** Called when a background run fails, unless the previous run failed with the same message. */
   readonly onFailed: (error: unknown) => void;
 }
 
 export interface CollectOptions {
-  /** Collect by the present metadata, even if it is not the one that was there before. */
+  /** Accept the current metadata even if the rollback guard distrusts it. */
   readonly trustMetadata?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly onProgress?: ((collected: Collected) => void) | undefined;
@@ -58,13 +58,12 @@ const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export class Collector {
   readonly #deps: CollectorDeps;
-  /** Needs that ended, and whose parts were not looked at yet. */
+  /** Released referrers whose blobs have not been checked yet. */
   #ended: Referrer[] = [];
-  /** More needs ended than are remembered one by one. */
+  /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
   #isAllDue = false;
-  /** One collection at a time. */
   readonly #turns = new Semaphore(1);
-  /** Of `collectAll`, who wait for their turn or for its end. */
+  /** The number of `collectAll` calls that are waiting or running. */
   #callersCount = 0;
   readonly #failures: CollectionFailures;
   #cancelSoon: (() => void) | undefined;
@@ -76,12 +75,12 @@ export class Collector {
     this.#failures = new CollectionFailures(deps.clock);
   }
 
-  /** Why collections in the background keep failing. Undefined after any collection that has succeeded. */
+  /** The error with which background runs keep failing. Any successful run clears it. */
   get lastingFailure(): Error | undefined {
     return this.#failures.lasting;
   }
 
-  /** From now on all parts are looked at regularly, too. */
+  /** Starts the periodic full scans. */
   start(): void {
     this.#collectAllAfter(limits.firstCollectionMilliseconds);
   }
@@ -97,7 +96,7 @@ export class Collector {
     });
   }
 
-  /** Has the parts looked at that something needed until now. */
+  /** Schedules an incremental run over the blobs that the referrer used to reference. */
   release(need: Referrer): void {
     if (this.#isClosed) return;
     if (this.#ended.length < limits.releasedRootsCountMax) this.#ended.push(need);
@@ -113,10 +112,7 @@ export class Collector {
     });
   }
 
-  /**
-   * Looks at all parts now, and tells from time to time how much was collected. `failed_precondition` when it cannot be
-   * found out what is needed.
-   */
+  /** Runs a full scan now, unthrottled. Fails with `failed_precondition` if reachability cannot be determined. */
   async collectAll({ trustMetadata, signal, onProgress }: CollectOptions = {}): Promise<Collected> {
     this.#callersCount++;
     try {
@@ -131,7 +127,7 @@ export class Collector {
     }
   }
 
-  /** Waits for the step under way. */
+  /** Waits for the step in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelSoon?.();
@@ -148,7 +144,7 @@ export class Collector {
       if (!this.#failures.isRepeat(error as Error)) this.#deps.onFailed(error);
       if (this.#deps.isSuspended()) return this.#failures.clear();
       this.#failures.add(error as Error);
-      // The work that has failed is still due, so a retry that succeeds shows that the cause is gone.
+      // The failed work is still due, so a successful retry proves that the cause is gone.
       this.#lookSoon(limits.collectionRetryMilliseconds);
     }
   }
@@ -175,8 +171,8 @@ export class Collector {
         });
         while (next < ended.length && parts.size < limits.gcBatchCountMax) {
           const isWhole = await ended[next++]!.mark(marks);
-          // What lies below a missing node is found when all parts are looked at. If such a look has just deleted the node, it may have
-          // passed the others.
+          // Only a full scan finds the blobs below a missing tree node. If the running scan has just deleted that node,
+          // it may already have passed those blobs, so another scan is due.
           if (!isWhole) this.#isAllDue ||= isLookingAtAll;
         }
         collected = sum(collected, await this.#collect([...parts.values()], rest));
@@ -194,7 +190,7 @@ export class Collector {
     onProgress?: (collected: Collected) => void,
   ): Promise<Collected> {
     this.#isAllDue = false;
-    // Their parts are among all.
+    // The full scan covers their blobs.
     this.#ended = [];
     try {
       return await this.#collectEverything(restMax, signal, onProgress);
@@ -218,7 +214,7 @@ export class Collector {
       const limit = limits.gcBatchCountMax;
       const parts = await listCandidates({ collectableOnly: true, after, limit });
       collected = sum(collected, await this.#sweep(parts, rest));
-      // In a large store this takes long, and who deletes something now wants the space soon.
+      // A full scan of a large store is slow, and must not delay freeing the space of fresh deletes.
       if (this.#ended.length > 0) collected = sum(collected, await this.#collectEnded(true, signal));
       onProgress(collected);
       after = parts.at(-1)?.hash;
@@ -238,7 +234,7 @@ export class Collector {
     return collected;
   }
 
-  /** Deletes those of the parts that nothing needs. */
+  /** Deletes the unreachable candidates. */
   async #sweep(parts: readonly Pick<Digest, 'hash' | 'size'>[], rest: Resting): Promise<Collected> {
     const hashes = parts.map(({ hash }) => hash);
     const deleted = new Set((await this.#deps.retaining.sweep(hashes, { rest })).map(hashKey));
@@ -248,16 +244,16 @@ export class Collector {
   }
 
   /**
-   * Leaves most of the time to others, with rests of at most so many milliseconds, unless somebody waits, or it is undefined. Fails when the
-   * collection has to end.
+   * Returns the function with which a run throttles itself, pausing for at most `restMax` milliseconds. It only yields
+   * to the event loop if `restMax` is undefined or a caller is waiting, and throws if the run has to stop.
    */
   #resting(restMax: number | undefined, signal?: AbortSignal): Resting {
     const pace = new Throttle(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
-      if (this.#isClosed) throw new CairnError('unavailable', 'the collection was ended');
+      if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
       refuseWhenCanceled(signal);
       if (restMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
-      // Who deletes something wants the space soon.
+      // Shorter pauses while there are fresh deletes, so that their space is freed soon.
       await pace.rest(this.#ended.length > 0 ? limits.collectionRestMillisecondsMax : restMax);
     };
   }
@@ -272,7 +268,7 @@ function sum(a: Collected, b: Collected): Collected {
   return { blobs: a.blobs + b.blobs, bytes: a.bytes + b.bytes };
 }
 
-/** Codes of damage, and of states that only an operator ends. One retry confirms them. */
+/** Errors that need an operator. They count as persistent after one failed retry. */
 const permanentCodes = ['failed_precondition', 'corrupt'];
 
 /** Distinguishes persistent GC failures from transient ones, such as an election or the restart of another node. */
@@ -286,7 +282,7 @@ class CollectionFailures {
     this.#clock = clock;
   }
 
-  /** The latest failure that is known to last. */
+  /** The latest persistent failure. */
   get lasting(): Error | undefined {
     return this.#lasting;
   }

@@ -1,17 +1,18 @@
-// Keeps a row that needs blobs from being stored by one server while another deletes them, where several servers have the same
-// blobs. Who deletes first has the blobs count as missing, then writes this row anew, and then looks at all roots once more. Who
-// stores a root does so on condition that the row is as it was before its blobs were looked for. So either the root is seen, or
-// its blobs are looked for again, and found missing. It does not matter how long a server was frozen in between.
+// A fencing token that stops one server from committing a GC root while another deletes the root's blobs.
+//   - The deleter hides the candidates, advances the epoch by rewriting its row, and then scans the roots again.
+//   - A writer commits a root only if the epoch is unchanged since it checked that the root's blobs exist.
+// So either the deleter sees the root, or the writer checks its blobs again and finds them missing. This does not
+// depend on timing: either server may pause for any length of time.
 
 import { textKey } from '../../meta/keys.js';
 import type { Compare, KvStore } from '../../meta/kv.js';
 
 const key = textKey('retain/epoch');
 
-/** Where roots are stored. */
+/** The handle through which a root is committed. */
 export type RootWriter = Pick<KvStore, 'txn'>;
 
-/** A root was not stored, because blobs may have been deleted since they were looked for. */
+/** A root was not committed, because its blobs may have been deleted since they were checked. */
 export class EpochOver extends Error {}
 
 export class DeletionEpoch {
@@ -23,12 +24,12 @@ export class DeletionEpoch {
     this.#kv = kv;
   }
 
-  /** Names the epoch. The present one may be another, if another server has begun it, or etcd was restored. */
+  /** The last known epoch. It is outdated if another server has advanced the epoch, or etcd was restored. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Grows with each change of `revision`. */
+  /** Incremented whenever `revision` changes. */
   get changesCount(): number {
     return this.#changesCount;
   }
@@ -43,14 +44,14 @@ export class DeletionEpoch {
     this.#adopt(revision);
   }
 
-  /** Transactions fail with `EpochOver` when the epoch is another than this. */
+  /** Returns a writer whose transactions throw `EpochChanged` unless the epoch is still `revision`. */
   writerIn(revision: number): RootWriter {
     const isSame: Compare = { key, target: 'revision', is: '=', value: revision };
     return {
       txn: async (txn) => {
         const result = await this.#kv.txn({ ...txn, compares: [...(txn.compares ?? []), isSame] });
         if (result.succeeded) return result;
-        // An outdated read only costs another attempt, since the compare decides.
+        // A stale read only costs another attempt, since the compare decides.
         this.#adopt((await this.#kv.get(key))?.revision ?? 0);
         if (this.#revision !== revision) throw new EpochOver();
         return result;

@@ -1,11 +1,13 @@
-// Keeps a store within its size: when it is nearly full, the blobs go that were used least lately, until there is some room again.
-// Blobs that something needs stay, and so do those that were promised to. When nothing else is left, nothing new is taken.
+// Approximate LRU eviction for a store with a size limit. Above the high watermark the evictor deletes the least
+// recently used blobs until the store is below the low watermark. It skips reachable and leased blobs; if only those
+// are left, the store rejects writes.
 //
-// Which use is old enough is estimated from a sample of the blobs; then all are looked at in the order of their hashes, from
-// where the last round ended. So no blob costs a write when it is used, nor memory of its own.
+// A blob's lease expiry serves as its last-use time. The evictor estimates a cutoff time from a random sample, and then
+// scans the blobs in hash order from where the last round stopped. So using a blob costs no disk write, and no memory
+// per blob.
 //
-// Where other servers have copies of the blobs, each looks after its own room. What it lets go goes from all of them, unless it was used
-// later by what one of the others knows.
+// In a cluster each node watches its own space. It evicts a blob from all replicas, unless another replica has seen a
+// more recent use.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -20,21 +22,21 @@ import type { Leases } from './leases.js';
 import type { RetainingStore } from './retaining-store.js';
 
 /**
- * Blobs go when the store takes up more than the second part of its size, until it takes up less than the third. Beyond the first
- * nothing new is taken: the rest is for compaction, which copies before it removes.
+ * Watermarks, as fractions of the size limit. Above `fullMark` writes are rejected: the remainder is reserved for
+ * compaction, which copies records before it frees them.
  */
 const [fullPart, highPart, lowPart] = [0.94, 0.85, 0.75];
 
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export interface EvictedStore extends Pick<BlobStore, 'list'> {
-  /** Bytes of all blobs. */
+  /** The total size of all blobs. */
   readonly liveBytes: number;
-  /** What dead records take up beside them. */
+  /** The size of dead records that await compaction. */
   deadBytes(): number;
-  /** Deletes those of the blobs that are kept for their own sake, and not wanted. */
+  /** Deletes those of the blobs that are standalone and not leased. */
   evict(hashes: readonly BlobHash[]): Promise<boolean[]>;
-  /** Gives back the space of dead records. */
+  /** Reclaims the space of dead records. */
   compact(): Promise<void>;
 }
 
@@ -50,11 +52,11 @@ export interface EvictorDeps {
 interface Stores {
   readonly store: EvictedStore;
   readonly retaining: Pick<RetainingStore, 'sweep'>;
-  /** Called before each round. Returns blobs that stay although no root needs them, and fails if nothing may be evicted. */
+  /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs?(): Promise<ProtectedBlobs>;
-  /** Evicts those of the parts that only evictable data references, and returns them. A store has such from before it was a cache. */
+  /** Evicts and returns the collectable blobs that only evictable data references. These predate the cache mode. */
   evictCollectable?(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
-  /** Says what else than leases fills the cache, and what the operator can do; undefined if nothing is known to. */
+  /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
   obstacle?(): string | undefined;
 }
 
@@ -64,16 +66,16 @@ export class Evictor implements Quota {
   readonly bytesMax: number;
   readonly #deps: EvictorDeps;
   #stores: Stores | undefined;
-  /** As it was a moment ago: to count it takes time. */
+  /** Cached, because it is expensive to compute. */
   #deadBytes = 0;
-  /** Set aside for blobs that are being stored. */
+  /** Reserved for writes in flight. */
   #takenBytes = 0;
   #cursor: BlobHash | undefined;
-  /** Until then nothing more can go: the last round found too little. */
+  /** No round starts before this lease time, because the last round could not reach the low watermark. */
   #hopelessUntil = 0;
   /** Why the last round failed; undefined if it did not. */
   #failure: Error | undefined;
-  /** The size of the blob that was refused last; 0 once a blob was taken. */
+  /** The size of the last rejected blob; 0 once a blob is accepted. */
   #refusedBytes = 0;
   #round: Promise<void> | undefined;
   #cancel = () => {};
@@ -84,7 +86,7 @@ export class Evictor implements Quota {
     this.bytesMax = deps.bytesMax;
   }
 
-  /** Before that nothing is refused, and nothing goes. */
+  /** Until this is called, stored blobs do not count against the limit and are not evicted. */
   start(stores: Stores): void {
     this.#stores = stores;
     this.#look();
@@ -99,7 +101,7 @@ export class Evictor implements Quota {
     });
   }
 
-  /** Waits for the step under way. */
+  /** Waits for the round in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancel();
@@ -121,7 +123,7 @@ export class Evictor implements Quota {
     return store.liveBytes + this.#deadBytes > highPart * this.bytesMax;
   }
 
-  /** Undefined while eviction keeps up. `isFull`: the blob that was refused last would still be refused. */
+  /** Undefined while eviction keeps up. `isFull` means that the last rejected blob would still be rejected. */
   get obstacle(): { readonly isFull: boolean; readonly error: Error | undefined } | undefined {
     return this.isCrowded ? { isFull: !this.#hasSpace(this.#refusedBytes), error: this.#failure } : undefined;
   }
@@ -143,10 +145,10 @@ export class Evictor implements Quota {
 
   #refusal(bytes: number): CairnError {
     if (bytes > fullPart * this.bytesMax) {
-      return new CairnError('too_large', `${bytes} bytes are more than this server keeps`);
+      return new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
     }
     const seconds = Math.max(1, this.#hopelessUntil - this.#deps.leases.now);
-    const message = `the cache is full of blobs that were promised to stay: try again in ${seconds} s`;
+    const message = `the cache is full of leased blobs: try again in ${seconds} s`;
     const obstacle = this.#stores?.obstacle?.();
     return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
   }
@@ -180,7 +182,7 @@ export class Evictor implements Quota {
     if (!this.#isLow(store)) {
       const kept = await stores.protectedBlobs?.();
       const first = await this.#evictUntil(stores, kept, await this.#estimateEnd(store));
-      // The sample may have misled.
+      // The estimated cutoff may have been too early.
       const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, kept, leases.now);
       const evicted = { blobs: first.blobs + rest.blobs, bytes: first.bytes + rest.bytes };
       if (evicted.blobs > 0) onEvicted(evicted);
@@ -194,7 +196,7 @@ export class Evictor implements Quota {
     return this.#isClosed || liveBytes <= lowPart * this.bytesMax;
   }
 
-  /** The end of promises up to which blobs have to go, so that there is room enough. */
+  /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
   async #estimateEnd(store: EvictedStore): Promise<number> {
     const { leases, random } = this.#deps;
     const sample: Digest[] = [];
@@ -212,7 +214,7 @@ export class Evictor implements Quota {
     return Math.min(leases.now, last?.end ?? leases.now);
   }
 
-  /** Evicts what was promised until then or less, once around the store, or until that has room enough. */
+  /** Evicts blobs whose leases expired by `end`. Stops at the low watermark, or after one pass over the store. */
   async #evictUntil(
     { store, retaining, evictCollectable }: Stores,
     kept: ProtectedBlobs | undefined,

@@ -1,5 +1,6 @@
-// Deletions that somebody has ordered. They run one batch at a time: those that arrive meanwhile wait, and are looked up together. What
-// stands against one of them is nothing to the others.
+// Explicit deletes: those that a client requests, as opposed to GC and eviction. They run one batch at a time, so that
+// requests that arrive meanwhile share one reachability query. Rejecting one request does not affect the others in its
+// batch.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -15,11 +16,11 @@ import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
 interface Deletion {
   readonly hashes: readonly BlobHash[];
   readonly force: boolean;
-  /** Leaves blobs alone that are kept for their own sake. */
+  /** Skips standalone blobs. */
   readonly collectableOnly?: true | undefined;
   /** Only checks whether the deletion would be refused, and deletes nothing. */
   readonly isQuestion: boolean;
-  /** How often it was tried before, and what that has deleted, by `hashKey`. */
+  /** The number of earlier attempts, and the blobs that they deleted, by `hashKey`. */
   readonly earlier?: { readonly triesCount: number; readonly gone: ReadonlySet<string> } | undefined;
   resolve(existed: boolean[]): void;
   reject(error: unknown): void;
@@ -31,14 +32,14 @@ export interface OrderedDeletionsDeps {
   readonly clock: Pick<Clock, 'after'>;
   readonly turns: GcBarrier;
   readonly epoch: DeletionEpoch;
-  /** Undefined as long as this server alone has the blobs. */
+  /** Returns undefined while no other server shares the blobs. */
   readonly shared: () => SharedBlobs | undefined;
 }
 
 export class OrderedDeletions {
   readonly #deps: OrderedDeletionsDeps;
   #waiting: Deletion[] = [];
-  /** Work of others. None of it ever rejects. */
+  /** Queued by `runExclusive`. They never reject. */
   readonly #jobs: (() => Promise<void>)[] = [];
   #isDeleting = false;
   #stopFollowing = () => {};
@@ -48,12 +49,12 @@ export class OrderedDeletions {
     this.#deps = deps;
   }
 
-  /** Whether somebody waits for a turn. */
+  /** Whether a delete or a job is queued. */
   get isAwaited(): boolean {
     return this.#waiting.length + this.#jobs.length > 0;
   }
 
-  /** Runs other work that looks up what is needed, which one at a time may do. */
+  /** Runs other work that queries `Reachability`, which allows only one query at a time. */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#jobs.push(() => work().then(resolve, reject));
@@ -61,7 +62,7 @@ export class OrderedDeletions {
     });
   }
 
-  /** Answers for each blob whether it was there. `failed_precondition` when something needs one of them. */
+  /** Returns for each blob whether it existed. Fails with `failed_precondition` if one of them is referenced. */
   order(deletion: Omit<Deletion, 'earlier' | 'resolve' | 'reject'>): Promise<boolean[]> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject, ...deletion });
@@ -81,7 +82,7 @@ export class OrderedDeletions {
 
   async #deleteSome(deletions: readonly Deletion[]): Promise<void> {
     const shared = this.#deps.shared();
-    // Servers that are away would be asked first, which takes long.
+    // Fail early: the reachability query would first wait for the offline servers.
     const possible = withoutRefused(deletions, shared?.refusals?.(hashesOf(deletions)));
     const allowed = await this.#refuseNeeded(possible);
     const wanted = allowed.filter(({ isQuestion, hashes }) => !isQuestion && hashes.length > 0);
@@ -94,7 +95,7 @@ export class OrderedDeletions {
     if (others.length === 0) return;
     await this.#deps.turns.deleting(async () => {
       const left = await this.#refuseNeeded(others);
-      // Other servers may have got the blobs meanwhile, and then have to agree.
+      // Replication may have begun meanwhile, and then the delete needs the two-phase protocol.
       if (shared === undefined && this.#deps.shared() !== undefined) this.#waiting.unshift(...left);
       else await this.#deleteNow(left);
     });
@@ -117,7 +118,7 @@ export class OrderedDeletions {
     }
   }
 
-  /** `there` are those that were to go and have not, by `hashKey`. Then all are tried again. */
+  /** Resolves a request, or retries all of it if one of its blobs is in `aborted`. Both sets hold `hashKey`s. */
   #settle(deletion: Deletion, gone: ReadonlySet<string>, there: ReadonlySet<string>): void {
     const { hashes, earlier, resolve, reject } = deletion;
     const left = hashes.find((hash) => there.has(hashKey(hash)));
@@ -126,7 +127,13 @@ export class OrderedDeletions {
     if (left === undefined) resolve(hashes.map((hash) => goneByNow.has(hashKey(hash))));
     else if (triesCount < limits.deletionTriesCountMax) {
       this.#waiting.push({ ...deletion, earlier: { triesCount, gone: goneByNow } });
-    } else reject(new CairnError('conflict', `${formatHash(left)} was stored again, or too few servers answered`));
+    } else
+      reject(
+        new CairnError(
+          'conflict',
+          `${formatHash(left)} was not deleted: it was written again, or too few servers responded`,
+        ),
+      );
   }
 
   #take(): Deletion[] {
@@ -168,7 +175,7 @@ export class OrderedDeletions {
     return deletions.filter((deletion) => !refused.has(deletion));
   }
 
-  /** Refuses the deletions of blobs that cannot be found out about, which is nothing to the others. */
+  /** Returns the deletable blobs. A failed lookup rejects only the request that it belongs to. */
   async #presentIn(
     deletions: readonly Deletion[],
     refuse: (deletion: Deletion, error: unknown) => void,
@@ -188,8 +195,8 @@ export class OrderedDeletions {
   }
 
   /**
-   * Looks up again before the metadata drops its history of changes: as long as that reaches
-   * back to the last look-up, `Reachability` reads only the changes instead of all roots.
+   * Schedules an empty query before the metadata compacts its change history. While the history reaches back to the
+   * last query, `Reachability` reads only the changes instead of all roots.
    */
   followSoon(): void {
     this.#stopFollowing();
@@ -199,14 +206,14 @@ export class OrderedDeletions {
     });
   }
 
-  /** The blobs that can be deleted: neither the absent ones, nor the empty one, which is always there. */
+  /** Filters out missing blobs, and the empty blob, which cannot be deleted. */
   async #present(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
     const stats = await this.#deps.store.stat(hashes);
     const isThere = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
     return hashes.filter((hash, i) => isThere[i] && !hashesEqual(hash, emptyDigest.hash));
   }
 
-  /** Whether a blob that counts as missing is damaged: some of it may still be readable, and can be deleted. */
+  /** `stat` reports a damaged blob as missing, but it may still be partly readable, and can be deleted. */
   async #isDamaged(hash: BlobHash): Promise<boolean> {
     try {
       const handle = await this.#deps.store.open(hash);
@@ -217,7 +224,7 @@ export class OrderedDeletions {
     }
   }
 
-  /** Ends what `followSoon` has begun. */
+  /** Cancels the query that `scheduleRefresh` has scheduled. */
   close(): void {
     this.#isClosed = true;
     this.#stopFollowing();
@@ -228,7 +235,7 @@ function hashesOf(deletions: readonly Deletion[]): BlobHash[] {
   return deletions.flatMap(({ hashes }) => hashes);
 }
 
-/** Rejects the deletions of blobs that cannot be deleted at present, and returns the others. */
+/** Rejects the requests that contain a refused blob, and returns the others. */
 function withoutRefused(
   deletions: readonly Deletion[],
   refused: ReadonlyMap<string, CairnError> = new Map(),
@@ -242,7 +249,7 @@ function withoutRefused(
 
 async function refusal(blobs: readonly BlobHash[], root: Root): Promise<CairnError> {
   const [first] = blobs as [BlobHash];
-  const others = blobs.length === 1 ? '' : `, and ${blobs.length - 1} more of these blobs are needed`;
-  const message = `${formatHash(first)} is needed by ${await root.describe(first)}${others}: only force deletes it`;
+  const others = blobs.length === 1 ? '' : `, and ${blobs.length - 1} more of these blobs are referenced`;
+  const message = `${formatHash(first)} is referenced by ${await root.describe(first)}${others}: use force to delete it`;
   return new CairnError('failed_precondition', message);
 }

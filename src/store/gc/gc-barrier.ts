@@ -1,6 +1,7 @@
-// Roots, the rows that need blobs, are stored in turns with deletions: while a root is stored, this server deletes nothing, and whoever
-// stores it looks for its blobs again when something was deleted since the first look. Other servers that have the same blobs are not held
-// up: when one of them has begun to delete, storing the root begins anew.
+// The GC barrier: mutual exclusion between committing GC roots and deleting blobs. This server deletes nothing while a
+// root is being committed, and the writer checks its blobs again if anything was deleted since its first check. The
+// barrier does not block other servers that share the blobs. Their deletes advance the epoch, which makes the commit
+// retry.
 
 import { deferred } from '../../base/async/deferred.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
@@ -11,23 +12,23 @@ export class GcBarrier {
   readonly #epoch: DeletionEpoch;
   readonly #onSpared: (parts: readonly BlobHash[]) => void;
   #deletedCount = 0;
-  /** Set while blobs are being deleted; resolves when `commitRoot` may go on. */
+  /** Set while blobs are being deleted. `commitRoot` waits for it. */
   #held: Promise<void> | undefined;
   readonly #underWay = new Set<Promise<unknown>>();
-  /** How many roots are stored that other servers' deletions have held up. */
+  /** The number of commits that veto other servers' deletes, after losing to them twice. */
   #heldUpCount = 0;
-  /** Parts that were not deleted because of that, by `hashKey`. */
+  /** The blobs whose deletion was vetoed, by `hashKey`. */
   #spared = new Map<string, BlobHash>();
 
-  /** `onSpared` is told of parts that were kept for a root without need. */
+  /** `onVetoEnded` receives the vetoed blobs, so that the collector can check them again. */
   constructor(epoch: DeletionEpoch, onSpared: (parts: readonly BlobHash[]) => void) {
     this.#epoch = epoch;
     this.#onSpared = onSpared;
   }
 
-  /** While it stays the same, no blob has been deleted. */
+  /** Changes whenever a blob may have been deleted. */
   get deletedCount(): number {
-    // Both only grow, so their sum changes with each of them.
+    // Both counters only grow, so their sum changes whenever either does.
     return this.#deletedCount + this.#epoch.changesCount;
   }
 
@@ -39,7 +40,7 @@ export class GcBarrier {
     let endHolding = () => {};
     const work = async (): Promise<T> => {
       for (let tries = 1; ; tries++) {
-        // To look for a large tree's blobs may take longer than the next deletion.
+        // Avoids starvation: checking a large tree may take longer than the interval between deletes.
         if (tries === 3) endHolding = this.#holdAll();
         const { revision } = this.#epoch;
         if (this.deletedCount !== lookedAt) {
@@ -63,7 +64,7 @@ export class GcBarrier {
     }
   }
 
-  /** Has other servers delete nothing until the returned function is called. */
+  /** Vetoes other servers' GC until the returned function is called. */
   #holdAll(): () => void {
     this.#heldUpCount += 1;
     return () => {
@@ -75,16 +76,16 @@ export class GcBarrier {
     };
   }
 
-  /** To be asked when another server is going to delete parts. Returns whether all of them have to stay for now. */
+  /** Called when another server is about to collect these blobs. Returns true if all of them must stay for now. */
   spare(parts: readonly BlobHash[]): boolean {
     if (this.#heldUpCount === 0) return false;
-    // Any others are found when all parts are looked at.
+    // The next full scan finds the blobs beyond the limit.
     const room = limits.gcCandidatesCountMax - this.#spared.size;
     for (const hash of parts.slice(0, room)) this.#spared.set(hashKey(hash), hash);
     return true;
   }
 
-  /** Deletes blobs while no root is being stored. */
+  /** Waits for the commits in flight, and blocks new ones while `work` deletes blobs. */
   async deleting(work: () => Promise<void>): Promise<void> {
     const { promise, resolve: release } = deferred();
     this.#held = promise;

@@ -1,6 +1,6 @@
-// Which groups have which hashes, in some 18 or 30 bytes for each hash of a group, where a `Set` for each group takes a hundred.
-// Groups are numbers from 1 on. A group loses all its hashes at once, when its number is not in use any more; their memory is used
-// again when a shard of the table is full. There are many shards, so that each grows in a moment.
+// A compact multimap from hashes to root groups: about 18 or 30 bytes per entry, where a `Set` per group takes 100.
+// Groups are numbered from 1. Retiring a group's number removes all its entries, and their slots are reclaimed when a
+// shard fills up. The table has many shards so that each rehash is short.
 
 import type { BlobHash } from '../../base/digest.js';
 import { hashWord } from './hash-set.js';
@@ -12,11 +12,11 @@ const loadAfterGrowth = 0.6;
 
 export interface HashGroupsOptions {
   /**
-   * How many words of each hash are kept. With two, a group may by a very rare chance seem to have a hash that it does not have;
-   * somebody who tries can make such hashes. With four, nobody can.
+   * How many 32-bit words of each hash are stored. With two, a false positive is very unlikely, but an attacker can
+   * construct one. With four that is infeasible.
    */
   readonly keptWords: 2 | 4;
-  /** A group that is not in use any more never is again. */
+  /** Once false for a group, this must stay false. */
   readonly isInUse: (group: number) => boolean;
 }
 
@@ -32,13 +32,13 @@ export class HashGroups {
     return this.#shards[hash[0]!]!.add(hash, group);
   }
 
-  /** Only those in use. */
+  /** Omits retired groups. */
   groupsOf(hash: BlobHash): number[] {
     return this.#shards[hash[0]!]!.groupsOf(hash);
   }
 }
 
-/** Open-addressed slots: a group, 0 where the slot is free, and words of the hash. */
+/** An open-addressing table. Each slot has a group number (0 if the slot is free) followed by words of the hash. */
 class Shard {
   readonly #options: HashGroupsOptions;
   readonly #slotWords: number;
@@ -91,7 +91,7 @@ class Shard {
     return true;
   }
 
-  /** Drops what is not in use any more, and makes room for more. */
+  /** Rehashes: drops the entries of retired groups, and resizes the table. */
   #renew(): void {
     const old = this.#words;
     const kept: number[] = [];

@@ -1,14 +1,17 @@
-// Many hashes in little memory: some 30 bytes each where a `Set` takes a hundred, and some 40 with a number. Only the first half of
-// each hash is kept, in an open table that is at most three quarters full. Hashes cannot be removed.
+// A compact hash set and map: about 30 bytes per hash (40 with a value), where a `Set` takes 100. Only the first 16
+// bytes of each hash are stored, in an open-addressing table with a load factor of at most 0.75. Entries cannot be
+// removed.
 
 import type { BlobHash } from '../../base/digest.js';
 
 const hashWords = 4;
 const slotsCountMin = 64;
 
-/** Slots of `slotWords` words: those of a hash, and what is kept with it. */
+/** Each slot has `slotWords` words: the hash, and then its value. */
 class HashTable {
-  /** A slot whose hash is zeros is free: no real hash begins with 16 zero bytes. The number of slots is a power of two. */
+  /**
+   * An all-zero hash marks a free slot, since no real hash begins with 16 zero bytes. The slot count is a power of two.
+   */
   words: Uint32Array;
   size = 0;
   readonly #slotWords: number;
@@ -19,13 +22,13 @@ class HashTable {
     this.words = new Uint32Array(slotsCountMin * slotWords);
   }
 
-  /** Where the hash's slot begins; undefined if it has none. */
+  /** The offset of the hash's slot; undefined if it has none. */
   find(hash: BlobHash): number | undefined {
     const at = this.#place(hashWord(hash, 0), hashWord(hash, 4), hashWord(hash, 8), hashWord(hash, 12));
     return this.#isTaken(at) ? at : undefined;
   }
 
-  /** Gives the hash a slot unless it has one, and returns where that begins, until the next call. */
+  /** Finds or inserts the hash. The returned offset is valid until the next call. */
   take(hash: BlobHash): number {
     const [a, b, c, d] = [hashWord(hash, 0), hashWord(hash, 4), hashWord(hash, 8), hashWord(hash, 12)];
     const at = this.#place(a, b, c, d);
@@ -43,7 +46,7 @@ class HashTable {
     return at;
   }
 
-  /** Where the hash is, or the free slot where it belongs. */
+  /** The offset of the hash's slot, or of the free slot where it belongs. */
   #place(a: number, b: number, c: number, d: number): number {
     const words = this.words;
     const slotWords = this.#slotWords;
@@ -90,7 +93,7 @@ export class HashSet {
   }
 }
 
-/** A number below 2³² for each hash. */
+/** Maps hashes to unsigned 32-bit integers. */
 export class HashNumbers {
   readonly #table = new HashTable(hashWords + 1);
 

@@ -1,55 +1,58 @@
-// Keeps parts for clients that are about to store what needs them, as a sync does that will name its tree. A client begins a
-// hold; from then on, whatever parts it finds or stores are not collected until it ends the hold.
+// Holds: temporary GC pins for clients that will commit a root later, such as a sync that has yet to name its tree.
+// While a client's hold is open, the collector skips every collectable blob that the client finds or writes.
 //
-// Holds are numbered. Whoever is told that a part is there first writes the number of the latest hold to the part's cell; parts
-// share cells, by their hashes, and a cell keeps the highest number. A part is held if its number is not below that of the oldest
-// hold that goes on: so it may stay for longer than it must, until the holds have ended that are older than its last use. As with
-// promises, the collector asks when nobody can find the part any more.
+// Holds are numbered. Before a thread reports a blob as present, it writes the latest hold number to the blob's cell.
+// Blobs share cells by hash, and a cell keeps its highest number. A blob is held if its cell is at least the number of
+// the oldest open hold, so it may be held too long, but never too briefly. As with leases, the collector hides a blob
+// before it reads the cell.
 
 import { type BlobHash, hashKey, hashOfKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { Referrer } from './root.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
-/** Memory of all threads. */
+/** Shared by all threads. */
 export interface SharedHolds {
-  /** The number of the hold that began last. */
+  /** The number of the most recent hold. */
   readonly latest: Int32Array<SharedArrayBuffer>;
   readonly cells: SharedCells;
 }
 
-/** Takes up little memory until there are holds. */
+/** The cells use little physical memory until there are holds. */
 export function shareHolds(cellsCount: number = limits.leaseCellsCount): SharedHolds {
   const latest = new Int32Array(new SharedArrayBuffer(4));
   return { latest, cells: new Uint32Array(new SharedArrayBuffer(4 * cellsCount)) };
 }
 
-/** For any thread. To be called before the parts are looked for. */
+/** Any thread may call this. It must do so before it looks the blobs up. */
 export function holdParts({ latest, cells }: SharedHolds, hashes: readonly BlobHash[]): void {
   const number = Atomics.load(latest, 0);
-  // Nobody has begun a hold so far.
+  // No hold has ever been opened.
   if (number === 0) return;
   for (const hash of hashes) raise(cells, hash, number);
 }
 
-/** For the thread that owns the store. */
+/** Opens and closes holds. Main thread only. */
 export class Holds {
   readonly #shared: SharedHolds;
   readonly #release: (need: Referrer) => void;
-  /** Numbers of the holds that go on, the oldest first. */
+  /** The numbers of the open holds, oldest first. */
   readonly #open = new Set<number>();
-  /** Those of them that hold all parts, also those that nobody asks for. */
+  /** The open holds that pin every blob. */
   readonly #ofAll = new Set<number>();
-  /** Keys of parts that would have been collected but for a hold. */
+  /** Blobs that only a hold has saved from collection, by `hashKey`. */
   #refused = new Set<string>();
 
-  /** `release` has parts looked at again that were held for longer than they were needed. */
+  /** `release` hands blobs back to the collector after the hold that saved them has ended. */
   constructor(shared: SharedHolds, release: (need: Referrer) => void) {
     this.#shared = shared;
     this.#release = release;
   }
 
-  /** Returns the function that ends the hold. `ofAll`: of all parts that there are, as whoever copies everything needs it. */
+  /**
+   * Opens a hold, and returns the function that closes it. `ofAll` pins every blob, as a copy of the whole store
+   * requires.
+   */
   begin(ofAll = false): () => void {
     const number = Atomics.add(this.#shared.latest, 0, 1) + 1;
     this.#open.add(number);
@@ -66,7 +69,7 @@ export class Holds {
     const { cells } = this.#shared;
     if (oldest === undefined) return false;
     if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(collectable, cells)) < oldest) return false;
-    // Any others are found when all parts are looked at.
+    // The next full scan finds the blobs beyond the limit.
     if (this.#refused.size < limits.gcCandidatesCountMax) this.#refused.add(hashKey(collectable));
     return true;
   }

@@ -1,25 +1,25 @@
-// Until when blobs stay because somebody was told that they are there. Blobs share a limited number of cells, by their hashes, and
-// each cell has the latest time of its blobs: so a promise holds whatever the others do, and costs no more than a write to
-// memory. Since every use renews the promise, the cells also tell which blobs were used least lately.
+// Blob leases. A cache that reports a blob as present does not evict it until the lease expires. Blobs share a fixed
+// number of cells by hash, and each cell has the latest expiry of its blobs. So a lease can be too long but never too
+// short, and granting one is a single memory write. Every use renews the lease, so the cells also give the LRU order.
 //
-// All threads give promises; the thread that owns the store sets the time, and decides what goes. It takes a blob out of sight
-// before it looks at the blob's cell, and whoever asks for a blob writes to the cell before looking for the blob. So either
-// the owner sees the promise, or the other one finds no blob.
+// Any thread grants leases; the main thread advances the clock and evicts. The evictor hides a blob before it reads the
+// cell, and a reader writes the cell before it looks the blob up. So either the evictor sees the lease, or the reader
+// misses the blob.
 
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { cellOf, raise, type SharedCells } from './shared-cells.js';
 
 export interface SharedLeases {
-  /** How long a promise lasts. */
+  /** The duration of a lease. */
   readonly seconds: number;
-  /** The time, in seconds since an arbitrary start, or some that took longer. */
+  /** The lease clock: seconds since an arbitrary start. It may run slow, but never fast. */
   readonly now: Int32Array<SharedArrayBuffer>;
-  /** For each cell the second in which its last promise ends. */
+  /** The expiry of each cell, by the lease clock. */
   readonly cells: SharedCells;
 }
 
-/** What an earlier process may have promised is not known, so no blob goes before one promise has passed. */
+/** Every blob starts with one full lease, because the leases of the previous process are unknown. */
 export function shareLeases(seconds: number, cellsCount: number = limits.leaseCellsCount): SharedLeases {
   const now = new Int32Array(new SharedArrayBuffer(4));
   const cells = new Uint32Array(new SharedArrayBuffer(4 * cellsCount)).fill(seconds);
@@ -38,35 +38,35 @@ export class Leases {
   }
 
   /**
-   * For the owner alone, once a second or less often. So a promise never ends early: a thread that is held up for long
-   * makes all of them last longer.
+   * Advances the lease clock. The main thread calls this at most once a second, so a stall extends all leases and none
+   * expires early.
    */
   passSecond(): void {
     Atomics.add(this.#shared.now, 0, 1);
   }
 
-  /** To be called before the blobs are looked for. */
+  /** Must be called before the blobs are looked up. */
   give(hashes: readonly BlobHash[]): void {
     const { seconds, now, cells } = this.#shared;
-    // The second that has begun does not count.
+    // The current, partial second does not count.
     const until = Atomics.load(now, 0) + seconds + 1;
     for (const hash of hashes) raise(cells, hash, until);
-    // No processor lets a look-up that follows pass an exchange.
+    // A memory barrier: the lookup that follows cannot be reordered before this read-modify-write.
     Atomics.add(now, 0, 0);
   }
 
-  /** The second in which the blob's promise ends, or has ended. */
+  /** When the blob's lease expires or expired, by the lease clock. */
   endOf(hash: BlobHash): number {
     const { cells } = this.#shared;
     return Atomics.load(cells, cellOf(hash, cells));
   }
 
-  /** Whether anything was promised about the blob since it was known that nothing had been. */
+  /** False only if the blob is known never to have had a lease. */
   isKnown(hash: BlobHash): boolean {
     return this.endOf(hash) > 0;
   }
 
-  /** Minds the promises of a process that has just ended, as well. Meanwhile no other thread may give any. */
+  /** Merges in the leases of the previous process. No other thread may grant leases during the call. */
   inherit({ now, cells }: { readonly now: number; readonly cells: Uint32Array }): void {
     const own = this.#shared.cells;
     for (const [cell, end] of cells.entries()) {
@@ -79,7 +79,7 @@ export class Leases {
     return this.secondsSince(hash) < 0;
   }
 
-  /** Seconds since the blob's last promise has ended; below 0 while it runs. */
+  /** Negative while the lease is active. */
   secondsSince(hash: BlobHash): number {
     return this.now - this.endOf(hash);
   }

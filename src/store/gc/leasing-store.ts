@@ -1,6 +1,6 @@
-// A `BlobStore` that keeps what its callers were told: it notes a promise for each blob that is asked about or read, and a hold for
-// each part that is asked about or stored by somebody who has begun one. Stored blobs get their promises from the store itself,
-// which alone knows when they appear.
+// A `BlobStore` that protects the blobs that its callers rely on. It grants a lease on every read and on every `stat`
+// with an intent, and applies the open holds to collectable blobs that are found or written. The underlying store
+// grants the leases of new blobs, because only it knows when they become visible.
 
 import type {
   BlobHandle,
@@ -19,7 +19,7 @@ import type { Leases } from './leases.js';
 
 export interface LeasingStoreDeps {
   readonly store: BlobStore;
-  /** Undefined where blobs stay until they are deleted. */
+  /** Undefined unless the store is a cache. */
   readonly leases: Leases | undefined;
   readonly holds: SharedHolds;
 }
@@ -35,7 +35,7 @@ export class LeasingStore extends ForwardingStore {
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
-    // Others only look, and do not rely on the answer.
+    // A caller without an intent does not rely on the result.
     if (options?.intent) this.#leases?.give(hashes);
     if (options?.intent === 'hold') holdParts(this.#holds, hashes);
     return super.stat(hashes, options);

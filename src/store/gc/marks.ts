@@ -1,15 +1,15 @@
-// Marks that are passed on one by one, and remember which nodes were entered.
+// `Marks` that passes each marked blob to a callback, and remembers only which tree nodes it has entered.
 
 import type { BlobHash } from '../../base/digest.js';
 import { HashSet } from './hash-set.js';
 import type { Marks } from './root.js';
 
 export class PassedMarks implements Marks {
-  /** Kept apart from the blobs: the bytes of a node may also be stored as the content of a file. */
+  /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashSet();
   readonly #onMark: (blob: BlobHash, size?: number) => void;
 
-  /** `onMark` is called with each blob that is marked, perhaps more than once. */
+  /** `onMark` may be called more than once for the same blob. */
   constructor(onMark: (blob: BlobHash, size?: number) => void) {
     this.#onMark = onMark;
   }

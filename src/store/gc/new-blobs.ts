@@ -1,4 +1,4 @@
-// Parts that a write has stored, and that no row names yet. They are kept from being collected until the write ends.
+// The collectable blobs of a write in progress, which no root references yet. They are held until the write ends.
 
 import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
@@ -14,7 +14,7 @@ export class NewBlobs {
   readonly #deps: NewBlobsDeps;
   readonly #stored: BlobHash[] = [];
   readonly #deletedCount: number;
-  /** To be called when a row names the parts, or none will. */
+  /** Call this once a root references the blobs, or the write is abandoned. */
   readonly release: () => void;
 
   constructor(deps: NewBlobsDeps) {
@@ -29,19 +29,22 @@ export class NewBlobs {
   }
 
   async write(source: BlobSource, options: Pick<WriteOptions, 'expect' | 'signal'>): Promise<Digest> {
-    // From before it is stored, so that there is no moment in which nothing needs it.
+    // Hold the blob before it is written, so that it is never unreferenced.
     if (options.expect !== undefined) this.#stored.push(options.expect.hash);
     const { digest } = await this.#deps.store.write(source, { ...options, collectable: true });
     if (options.expect === undefined) this.#stored.push(digest.hash);
     return digest;
   }
 
-  /** Fails with `conflict` when something has been deleted since it was stored. */
+  /** Fails with `conflict` if one of the blobs has been deleted since it was written. */
   async refuseDeleted(): Promise<void> {
     const { store, retention } = this.#deps;
     if (retention.deletedCount === this.#deletedCount) return;
     const missing = (await store.stat(this.#stored, { intent: 'hold' })).indexOf(undefined);
     if (missing < 0) return;
-    throw new CairnError('conflict', `${formatHash(this.#stored[missing]!)} was deleted meanwhile: write it again`);
+    throw new CairnError(
+      'conflict',
+      `${formatHash(this.#stored[missing]!)} was deleted during the write: write it again`,
+    );
   }
 }

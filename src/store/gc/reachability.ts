@@ -1,7 +1,9 @@
-// Finds which blobs are needed, and by what. The first question reads all roots and marks in memory, group by group, the blobs
-// they reach; later questions read only what changed in the metadata. Marks are never removed singly. So when a group has lost a
-// root, its marks may be stale: it is read again before they are believed, which also drops them. The answer is exact for one
-// revision of the metadata. No question may be asked while another is under way.
+// The mark phase of GC: finds which blobs are reachable, and from which root. The first query reads all roots and marks
+// their blobs in memory, by root group. Later queries only apply the changes to the metadata.
+//
+// Marks are never removed individually. When a group loses a root, its marks may be stale, so a query that depends on
+// them marks the group again from scratch. Each result is exact for one revision of the metadata. Queries must not
+// overlap.
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, emptyDigest, hashKey } from '../../base/digest.js';
@@ -19,33 +21,33 @@ import { rootRows } from './root-rows.js';
 interface Group {
   readonly kind: RootKind;
   readonly prefix: string;
-  /** Another one each time the group is read. */
+  /** A new number is assigned each time the group is marked from scratch. */
   readonly number: number;
-  /** A root is gone or has changed since the group was read: some marks may be stale. */
+  /** A root was deleted or changed since the group was marked, so some marks may be stale. */
   hasLost: boolean;
-  /** A root below which a node could not be read, so that it may need any blob. */
+  /** A root with an unreadable tree node, which may therefore reference any blob. */
   unreadable: Root | undefined;
 }
 
-/** All marks there are. */
+/** The mark table. */
 class MarkedGroups {
   readonly #byPrefix = new Map<string, Group>();
   readonly #byNumber = new Map<number, Group>();
   readonly #isInUse = (number: number) => this.#byNumber.has(number);
   readonly #blobs = new HashGroups({ keptWords: 2, isInUse: this.#isInUse });
-  /** Kept apart from the blobs: the bytes of a node may also be stored as the content of a file. */
+  /** Tracked separately from plain blobs, because a file's content may have the same bytes as a tree node. */
   readonly #nodes = new HashGroups({ keptWords: 4, isInUse: this.#isInUse });
   readonly unreadable = new Set<Group>();
   #lastNumber = 0;
 
-  /** Not found by its prefix until it is kept. */
+  /** Creates a group that `find` does not return until it is passed to `keep`. */
   begin(kind: RootKind, prefix: string): Group {
     const group: Group = { kind, prefix, number: ++this.#lastNumber, hasLost: false, unreadable: undefined };
     this.#byNumber.set(group.number, group);
     return group;
   }
 
-  /** Puts the group in the place of the one with its prefix. */
+  /** Installs the group, replacing the one with the same prefix. */
   keep(group: Group): void {
     const old = this.find(group.prefix);
     if (old !== undefined) this.drop(old);
@@ -62,12 +64,12 @@ class MarkedGroups {
     return this.#byPrefix.get(prefix);
   }
 
-  /** Those that mark the blob. */
+  /** The groups that have marked the blob. */
   groupsOf(blob: BlobHash): Group[] {
     return this.#blobs.groupsOf(blob).map((number) => this.#byNumber.get(number)!);
   }
 
-  /** Marks what a root needs, and calls `onMark` with each blob. */
+  /** Marks the blobs that are reachable from the root, and calls `onMark` with each. */
   async mark(group: Group, root: Root, onMark: (blob: BlobHash) => void = () => {}): Promise<void> {
     const add = (blob: BlobHash) => {
       this.#blobs.add(blob, group.number);
@@ -86,16 +88,15 @@ class MarkedGroups {
 export interface ReachabilityDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
-  /** Every kind of root there is. */
   readonly kinds: readonly RootKind[];
 }
 
-/** Awaited now and then while many roots are read. */
+/** Awaited periodically during a long scan of the roots. */
 export type Rest = () => Promise<void>;
 
-/** The blobs that a question is about, by `hashKey`. */
+/** The state of one `find` query. */
 class Search {
-  /** Those that are needed, each with a root that needs it. */
+  /** The reachable blobs by `hashKey`, each with a root that references it. */
   readonly needed = new Map<string, Root>();
   readonly #wanted: ReadonlySet<string>;
 
@@ -114,7 +115,7 @@ export class Reachability {
   readonly #clock: Clock;
   readonly #kinds: readonly RootKind[];
   #marked = new MarkedGroups();
-  /** The revision that the marks belong to; undefined while they are incomplete. */
+  /** The revision for which the marks are valid; undefined while they are incomplete. */
   #revision: number | undefined;
   #isForgotten = false;
 
@@ -124,7 +125,7 @@ export class Reachability {
     this.#kinds = kinds;
   }
 
-  /** Returns those of the blobs that are needed, by `hashKey`, each with a root that needs it. */
+  /** Returns the reachable blobs by `hashKey`, each with a root that references it. */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, Root>> {
     const revision = await this.#bringUpToDate();
     const search = new Search(blobs);
@@ -137,7 +138,7 @@ export class Reachability {
     return search.needed;
   }
 
-  /** Returns those of the blobs that no root needs. `failed_precondition` while a root cannot be read: it may need any blob. */
+  /** Fails with `failed_precondition` while any root is unreadable, since that root may reference any blob. */
   async findUnreachable(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
     const revision = await this.#bringUpToDate(rest);
     for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { rest });
@@ -154,12 +155,12 @@ export class Reachability {
     return unneeded;
   }
 
-  /** To be called, at any time, when the metadata may have been replaced. Its revisions then mean nothing, and all roots are read again. */
+  /** Discards the marks. Call this, at any time, when the metadata may have been replaced and its revisions reset. */
   forget(): void {
     this.#isForgotten = true;
   }
 
-  /** Everything that needs blobs now. */
+  /** Yields all current roots. */
   async *roots(): AsyncGenerator<Root> {
     const revision = await currentRevision(this.#kv);
     for (const kind of this.#kinds)
@@ -180,7 +181,10 @@ export class Reachability {
     return reached;
   }
 
-  /** Returns how far it came: to `revision`, or beyond; undefined when the history of the metadata does not go back to `last`. */
+  /**
+   * Applies the changes after `last`. Returns the revision reached, at least `revision`, or undefined if the history
+   * has been compacted.
+   */
   async #follow(last: number, revision: number): Promise<number | undefined> {
     if (last === revision) return revision;
     try {
@@ -204,7 +208,7 @@ export class Reachability {
     }
   }
 
-  /** Reads all roots, and then what has changed meanwhile. Undefined when that is not known any more. */
+  /** Marks all roots, and then applies the changes made meanwhile. Returns undefined if those have been compacted. */
   async #readAll(rest?: Rest): Promise<number | undefined> {
     this.#marked = new MarkedGroups();
     let reached: number | undefined = await currentRevision(this.#kv);
@@ -212,7 +216,7 @@ export class Reachability {
     for (const { prefix } of this.#kinds) {
       for await (const items of rootRows(this.#kv, prefix, { rest })) {
         await Promise.all(items.map((item) => this.#mark(item)));
-        // The history is kept for some time only.
+        // Catch up before the history is compacted.
         if (this.#clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
         reached = await this.#follow(reached, await currentRevision(this.#kv));
         if (reached === undefined) return undefined;
@@ -245,7 +249,7 @@ export class Reachability {
     if (group !== undefined) group.hasLost = true;
   }
 
-  /** Drops the marks of a group for those that its roots make now, and notes the blobs that are searched for. */
+  /** Marks a group from scratch, and records the blobs that `search` is looking for. */
   async #readAgain(
     old: Group,
     revision: number,
@@ -272,6 +276,6 @@ export class Reachability {
 
 async function unknownNeeds(root: Root): Promise<CairnError> {
   const what = await root.describe(emptyDigest.hash);
-  const message = `${what} cannot be read as a whole, so any blob may be a part of it: store it again, or delete it`;
+  const message = `${what} is not fully readable, so it may reference any blob: store it again, or delete it`;
   return new CairnError('failed_precondition', message);
 }

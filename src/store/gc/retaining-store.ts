@@ -1,12 +1,13 @@
-// A `BlobStore` that refuses to delete blobs that something needs, unless `force` is set: see `ordered-deletions.ts`.
+// A `BlobStore` that refuses to delete reachable blobs unless `force` is set (`explicit-deletes.ts`), and implements
+// the sweep phase of GC.
 //
-// A blob must not be deleted while a row that needs it (a version of a file, a name of a tree) is being
-// stored. So each deletion looks up twice what is needed: first while `commitRoot` goes on, since that may take
-// long, then again, for what has changed since, while `commitRoot` waits: see `root-turns.ts`.
+// No blob may be deleted while a root that references it is being committed. So every delete checks reachability twice:
+// first concurrently with `commitRoot`, because that check may be slow, and then incrementally behind the barrier
+// (`gc-barrier.ts`).
 //
-// `sweep` deletes parts that nothing needs, in the same way. An upload under way needs parts that no row names
-// yet: it holds them, and where it comes across one that is just being swept, it waits to see whether that stays. Parts that
-// clients hold are swept around. Where other servers have the same blobs, nothing is deleted without their consent: see `shared-blobs.ts`.
+// An upload in progress holds its blobs, which no root references yet. If it touches a blob that is being swept, it
+// waits for the outcome. The sweep also skips blobs that clients hold. Blobs that other servers share are removed by a
+// two-phase delete (`shared-blobs.ts`).
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deferred } from '../../base/async/deferred.js';
@@ -36,30 +37,34 @@ import type { Reachability, Rest } from './reachability.js';
 import type { Referrer } from './root.js';
 import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
 
-/** What code uses that stores rows which need blobs. */
+/** The GC interface for code that writes roots. */
 export interface Retention {
-  /** Changes with every deletion: while it stays the same, no blob has been deleted. */
+  /** Changes whenever a blob may have been deleted. */
   readonly deletedCount: number;
   /**
-   * Calls `look`, then `store`, and lets no blob be deleted while `store` runs. `look` must fail unless all blobs
-   * that the rows written by `store` will need are present. Both may be called again. Neither may delete blobs, and `store`
-   * must write through what it is given.
+   * Calls `check` and then `store`, and blocks deletes while `store` runs. `check` must fail unless every blob that the
+   * new rows reference is present. `store` must write through the given writer. Both may be called more than once, and
+   * neither may delete blobs.
    */
   commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T>;
-  /** Keeps parts that work under way needs from being collected, until the returned function is called. */
+  /** Protects the referrer's blobs from GC until the returned function is called. */
   hold(need: Referrer): () => void;
-  /** Has the parts collected that were needed here, and are by nothing else. */
+  /** Schedules GC of the blobs that the referrer no longer references. */
   release(need: Referrer): void;
 }
 
 export interface SweepOptions {
   /** Also deletes what only evictable data references. */
   readonly evicts?: true | undefined;
-  /** Deletes blobs from the store behind this one, and answers for each whether it did. By default it leaves all but parts alone. */
+  /**
+   * Deletes blobs from the underlying store, and returns which it deleted. The default deletes only collectable blobs.
+   */
   readonly remove?: ((hashes: readonly BlobHash[]) => Promise<boolean[]>) | undefined;
-  /** What other servers are told that have the same blobs: then `remove` is not called. They are parts unless it says otherwise. */
+  /**
+   * The cause for a two-phase delete, which is used instead of `remove` if the blobs are shared. Default: `unneeded`.
+   */
   readonly cause?: DeletionCause | undefined;
-  /** Awaited now and then while it is found out what is needed. Told whether somebody waits for the end of that. */
+  /** Awaited periodically during marking. `isAwaited` is true if other deletes are waiting. */
   readonly rest?: ((isAwaited: boolean) => Promise<void>) | undefined;
 }
 
@@ -72,18 +77,18 @@ interface Sweep {
 export interface RetainingStoreDeps {
   readonly store: BlobStore;
   readonly needed: Pick<Reachability, 'find' | 'findUnreachable'>;
-  /** Those of the blobs that evictable data references: the keys of build tools. */
+  /** Returns the blobs that evictable data, such as a cache key, references. */
   readonly findReferenced?: ((blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>) | undefined;
   readonly clock: Pick<Clock, 'after'>;
-  /** Has the roots. */
+  /** The metadata, which stores the roots. */
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
-  /** Undefined as long as this server alone has the blobs. */
+  /** Returns undefined while no other server shares the blobs. */
   readonly shared?: (() => SharedBlobs | undefined) | undefined;
-  /** Knows the parts that clients hold; undefined where they cannot. */
+  /** Undefined if clients cannot open holds. */
   readonly holds?: Pick<Holds, 'isHeld'> | undefined;
-  /** Why the metadata may lack roots, if it may. Then only forced deletions are done. */
+  /** Returns an error if the metadata may lack roots. Only forced deletes are allowed then. */
   readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
-  /** Called with what needed parts until now. */
+  /** Receives the referrers that are passed to `release`. */
   readonly onReleased?: ((need: Referrer) => void) | undefined;
 }
 
@@ -157,20 +162,22 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return swept?.then(() => this.writeMany(blobs, options)) ?? super.writeMany(blobs, options);
   }
 
-  /** Resolves when it is known which of the blobs are left; undefined when none of them is being swept. */
+  /** Resolves when the sweep of these blobs has ended. Undefined if none of them is being swept. */
   #swept(hashes: readonly BlobHash[]): Promise<void> | undefined {
     const sweep = this.#sweep;
     return sweep && hashes.some((hash) => sweep.parts.has(hashKey(hash))) ? sweep.ended : undefined;
   }
 
-  /** Deletes those of the blobs that nothing needs, and returns them. `failed_precondition` when it cannot be found out what is needed. */
+  /**
+   * Deletes and returns the unreachable blobs. Fails with `failed_precondition` if reachability cannot be determined.
+   */
   sweep(blobs: readonly BlobHash[], options: SweepOptions = {}): Promise<BlobHash[]> {
     const shared = this.#shared();
     if (shared !== undefined) return this.#sweepShared(shared, blobs, options);
     return this.#deletions.inTurn(() => this.#sweepNow(blobs, options));
   }
 
-  /** Says for people what needs a blob; undefined when no root does. */
+  /** Describes a root that references the blob, for display; undefined if there is none. */
   referrersOf(blob: BlobHash): Promise<string | undefined> {
     return this.#deletions.inTurn(async () => (await this.#needed.find([blob])).get(hashKey(blob))?.describe(blob));
   }
@@ -187,7 +194,8 @@ export class RetainingStore extends ForwardingStore implements Retention {
       this.#sweep = { parts: new Set(unneeded.map(hashKey)), ended };
       try {
         const left = await this.#findUnreachable(unneeded, evicts);
-        // Since the first look other servers may have got the blobs, and clients that rely on them. They go another time.
+        // Replication may have begun since the first check, and clients of other servers may rely on the blobs. A later
+        // run deletes them.
         if (this.#shared() !== undefined) return;
         const wasThere = await remove(left);
         deleted = left.filter((_, index) => wasThere[index]);
@@ -209,7 +217,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return unneeded;
   }
 
-  /** Deletions that wait for their turn do not wait for other servers. */
+  /** Only the reachability queries run exclusively, so that queued deletes do not wait for other servers. */
   async #sweepShared(
     shared: SharedBlobs,
     blobs: readonly BlobHash[],
@@ -222,7 +230,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return [...(await deleteCondemned(this.#epoch, condemned, look)).deleted];
   }
 
-  /** Those of the parts that clients hold, or that work under way on this server needs. */
+  /** This server's vote in a two-phase delete: returns the blobs that its clients or its writes in progress hold. */
   async findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]> {
     if (this.#turns.spare(parts)) return [...parts];
     const free = parts.filter((collectable) => !this.#isHeldByClient?.(collectable));
@@ -234,9 +242,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.store.delete(hashes, { collectableOnly: true, isHeld: this.#isHeldByClient });
   }
 
-  /** By no root, and by no work under way. */
+  /** Returns the blobs that neither a root nor a write in progress references. */
   async #findUnreachable(parts: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
-    // Work that ends meanwhile may have stored its row behind the look at the rows.
+    // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
     const unneeded = await this.#needed.findUnreachable(parts, rest);
     const referenced = evicts || unneeded.length === 0 ? [] : ((await this.#findReferenced?.(unneeded)) ?? []);
@@ -250,7 +258,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return this.#deletions.order({ hashes, force, collectableOnly, isQuestion: false });
   }
 
-  /** Fails with `failed_precondition` if `delete` would at this moment. */
+  /** A dry run of `delete`: fails with `failed_precondition` if `delete` would. */
   async refuseDeletion(hashes: readonly BlobHash[]): Promise<void> {
     await this.#deletions.order({ hashes, force: false, isQuestion: true });
   }
@@ -270,7 +278,7 @@ export function needOf(parts: readonly BlobHash[]): Referrer {
   };
 }
 
-/** Those of the parts that none of the needs marks. None when it cannot be found out. */
+/** Returns the blobs that none of the referrers marks, or no blobs if a referrer is unreadable. */
 async function withoutNeeds(parts: readonly BlobHash[], needs: Iterable<Referrer>): Promise<BlobHash[]> {
   const left = new Map(parts.map((hash) => [hashKey(hash), hash]));
   const marks = new PassedMarks((hash) => void left.delete(hashKey(hash)));

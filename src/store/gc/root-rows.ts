@@ -1,4 +1,4 @@
-// Reads the rows of the metadata that are roots.
+// Pages through the GC roots in the metadata.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { limits } from '../../base/limits.js';
@@ -6,13 +6,13 @@ import { prefixRange, textKey } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 
 export interface RootRowsOptions {
-  /** Without it, each page is as it is when it is read. */
+  /** The snapshot to read. By default each page is read at the latest revision. */
   readonly revision?: number | undefined;
-  /** Awaited after each step. By default, others get a turn of the event loop. */
+  /** Awaited after each batch. The default yields to the event loop. */
   readonly rest?: (() => Promise<void>) | undefined;
 }
 
-/** Yields steps of at most `rootsPerTurnCountMax` rows, so few that their blobs can be read at the same time. */
+/** Yields batches of at most `rootsPerTurnCountMax` rows, small enough that their blobs can be read concurrently. */
 export async function* rootRows(
   kv: Pick<KvStore, 'range'>,
   prefix: string,

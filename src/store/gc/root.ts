@@ -1,23 +1,23 @@
-// A root is a row of the metadata that keeps blobs from being deleted. Each room defines
-// for its own rows which blobs they need; this one knows nothing of files or trees.
+// A GC root is a row of the metadata that protects blobs from deletion. Each module declares which blobs its own rows
+// reference; GC itself knows nothing about files or trees.
 
 import type { BlobHash } from '../../base/digest.js';
 import type { KeyValue } from '../../meta/kv.js';
 
 export interface RootKind {
-  /** Every key that begins with it belongs to a root. */
+  /** Every row with this key prefix is a root. */
   readonly prefix: string;
   /**
-   * The prefix that a root's key shares with the other keys of its group. When one of them may need a
-   * blob that is to be deleted, the whole group is read: it must be small enough for that to be quick.
+   * Returns the key prefix of the root's group. A group is read in full whenever one of its roots may reference a blob
+   * that is about to be deleted, so groups must be small.
    */
   groupOf(key: string): string;
   root(item: KeyValue): Root;
-  /** What people know the root by; absent where that is no name of theirs. */
+  /** The user-visible name that owns the root. Absent for roots that have none. */
   holder?(item: KeyValue): Holder;
 }
 
-/** A name that people have given: all its roots lie one after the other. */
+/** A user-visible name. Its roots are adjacent in key order. */
 export interface Holder {
   readonly kind: 'file' | 'tree' | 'pin' | 'blocks' | 'stream' | 'lfs';
   /** The same for all roots of the name. */
@@ -25,20 +25,22 @@ export interface Holder {
   name(): Promise<string>;
 }
 
-/** Whatever needs blobs: a root, or work under way that has no row yet. */
+/** Anything that references blobs: a root, or a write in progress that has no root yet. */
 export interface Referrer {
-  /** Marks each blob that is needed. False when a node cannot be read, so that the blobs below it are unknown. */
+  /**
+   * Marks every referenced blob. Returns false if a tree node is unreadable, so that the blobs below it are unknown.
+   */
   mark(marks: Marks): Promise<boolean>;
 }
 
 export interface Root extends Referrer {
-  /** Says for people what needs this blob. */
+  /** Describes, for display, what references this blob. */
   describe(blob: BlobHash): Promise<string>;
 }
 
 export interface Marks {
-  /** Marks a node that leads to more blobs. False when the node was entered before: what lies below it is marked already. */
+  /** Marks a tree node. Returns false if it was entered before, in which case its children are already marked. */
   enter(node: BlobHash): boolean;
-  /** `size` is given where it is known without a look at the store. */
+  /** `size` is passed if it is known without a lookup in the store. */
   add(blob: BlobHash, size?: number): void;
 }

@@ -1,5 +1,8 @@
-// Blobs that several servers have, each with clients of its own, as the one that deletes some of them sees it: first they are condemned,
-// then it looks once more at what is needed, in a new epoch, and then those that nothing needs go.
+// Two-phase delete of blobs that several servers share, as the deleting server drives it. `store/replicated` and
+// `store/bucket` each implement the interface.
+//   1. Prepare: the servers hide the blobs from callers that would rely on them, and vote against blobs in use.
+//   2. The deleter advances the epoch (`deletion-epoch.ts`) and checks reachability again.
+//   3. Commit: the blobs that are still unreachable are deleted. The delete of the others is aborted.
 
 import type { DeletionCause } from '../../base/deletion-cause.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -7,30 +10,36 @@ import type { CairnError } from '../../base/errors.js';
 import type { DeletionEpoch } from './deletion-epoch.js';
 
 export interface SharedBlobs {
-  /** Whether blobs that somebody has ordered to go are condemned, too. Otherwise the store deletes them by itself. */
+  /** Whether explicit deletes use the protocol too. If false, they are passed to the store's own `delete`. */
   readonly takesOrders: boolean;
-  /** Why some of the blobs cannot be deleted at present, by `hashKey`, as far as that is known without asking other servers. */
+  /** The blobs that cannot be deleted now, by `hashKey`, as far as that is known without contacting other servers. */
   refusals?(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError>;
-  /** Has blobs count as missing for everybody who would rely on them. */
+  /** Hides the blobs from every caller that would rely on them, until the result is committed. */
   condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedDelete>;
 }
 
 export interface PreparedDelete {
-  /** Those that nobody relies on by now. */
+  /** The prepared blobs, which no client relies on. */
   readonly blobs: readonly BlobHash[];
-  /** The same as `refusals` for what has turned out since. */
+  /** Like `refusals`, for the obstacles that were found while preparing. */
   readonly refused?: ReadonlyMap<string, CairnError>;
-  /** Deletes these, and spares all others. Blobs that it names in neither list were absent. */
+  /**
+   * Deletes these blobs and aborts the delete of all others, so `commit([])` is a full abort. A blob in neither list of
+   * the result did not exist.
+   */
   end(unneeded: readonly BlobHash[]): Promise<DeletedBlobs>;
 }
 
 export interface DeletedBlobs {
   readonly deleted: readonly BlobHash[];
-  /** They have been stored again, or too few servers have answered. */
+  /** Not deleted, because they were written again or too few servers responded. */
   readonly spared: readonly BlobHash[];
 }
 
-/** `look` tells which of the blobs no root needs. A root that it does not see is not stored without another look at its blobs. */
+/**
+ * Runs steps 2 and 3. `findUnreachable` may miss a concurrent root, but the new epoch makes that root's writer check
+ * its blobs again.
+ */
 export async function deleteCondemned(
   epoch: DeletionEpoch,
   condemned: PreparedDelete,

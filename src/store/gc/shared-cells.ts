@@ -1,16 +1,16 @@
-// Numbers in memory of all threads, of which each stands for many blobs, and only grows.
+// Monotonically increasing counters in memory that all threads share. Each cell stands for all blobs that hash to it.
 
 import type { BlobHash } from '../../base/digest.js';
 
-/** Their count is a power of two. */
+/** The length is a power of two. */
 export type SharedCells = Uint32Array<SharedArrayBuffer>;
 
-/** Which of the cells is the blob's. Uses other bytes of the hash than those by which the store sorts its table. */
+/** The index of the blob's cell. Uses different bytes of the hash than the store's index does. */
 export function cellOf(hash: BlobHash, cells: SharedCells): number {
   return (hash[9]! | (hash[10]! << 8) | (hash[11]! << 16) | (hash[12]! << 24)) & (cells.length - 1);
 }
 
-/** Writes the number to the blob's cell, unless another thread has written a higher one. */
+/** Atomically raises the blob's cell to at least `value`. */
 export function raise(cells: SharedCells, hash: BlobHash, value: number): void {
   const cell = cellOf(hash, cells);
   for (let seen = Atomics.load(cells, cell); seen < value; ) {

@@ -1,5 +1,5 @@
-// The pace of collection in the background: after each short stretch of work comes a rest several times as long, so that others get most
-// of the time. What was waited for counts as work, so the rests grow when others are busy; but only so far that the work comes to its end.
+// Throttles background GC by duty cycle: each short stretch of work is followed by a pause several times as long. Time
+// spent waiting counts as work, so the pauses grow under load, up to a maximum that lets the run finish.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BackgroundTime } from '../../base/async/background-time.js';
@@ -17,7 +17,7 @@ export class Throttle {
     this.#workingSince = clock.monotonic();
   }
 
-  /** To be awaited every few milliseconds. Mostly this only lets others have a turn of the event loop. */
+  /** Await this every few milliseconds. Most calls only yield to the event loop. */
   async rest(millisecondsMax: number): Promise<void> {
     const worked = this.#clock.monotonic() - this.#workingSince;
     if (worked < limits.backgroundStretchMilliseconds) return nextTurn();

@@ -1,5 +1,6 @@
-// What names cost: the bytes of all blobs that a name reaches with all its versions, and of those that no other name reaches.
-// One pass over all roots finds both. It takes some 40 bytes of memory for each blob, so one at a time is under way.
+// Space usage by name: the bytes that are reachable from all versions of a name, and the bytes that no other name
+// shares. One pass over the roots computes both. It takes about 40 bytes of memory per blob, so passes run one at a
+// time.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
 import { Semaphore } from '../../base/async/semaphore.js';
@@ -15,16 +16,16 @@ import { rootRows } from './root-rows.js';
 export interface NameUsage {
   readonly kind: Holder['kind'];
   readonly name: string;
-  /** Of all blobs that the name reaches, each counted once. */
+  /** The total size of the distinct blobs that are reachable from the name. */
   readonly bytes: number;
-  /** Of those that no other name reaches. */
+  /** The share of `bytes` that no other name references. */
   readonly aloneBytes: number;
 }
 
 export interface Usage {
-  /** Those that reach the most come first. */
+  /** Largest first. */
   readonly names: readonly NameUsage[];
-  /** Of all blobs that any name reaches, each counted once. */
+  /** The total size of the distinct blobs that are reachable from any name. */
   readonly totalBytes: number;
 }
 
@@ -42,7 +43,7 @@ export class UsageMeter {
     this.#deps = deps;
   }
 
-  /** Waits for its turn. Blobs that are missing count nothing. `canceled` when the signal has aborted. */
+  /** Missing blobs count as zero bytes. Fails with `canceled` if the signal aborts. */
   measure(signal?: AbortSignal): Promise<Usage> {
     return this.#turns.run(() => this.#measure(signal));
   }
@@ -68,11 +69,11 @@ export class UsageMeter {
 }
 
 class Scales {
-  /** Of each blob, the number of the last name that reached it, doubled; and one more when it was not the only one. */
+  /** For each blob, twice the index of the last name that reached it, plus 1 if another name reached it too. */
   readonly #reached = new HashNumbers();
   readonly #names: { kind: Holder['kind']; name: string; bytes: number; aloneBytes: number }[] = [];
   #totalBytes = 0;
-  /** Blobs whose size is still to be looked up: nodes, which are few. */
+  /** Blobs whose size has to be looked up. These are tree nodes, so there are few. */
   #unweighed: BlobHash[] = [];
   marks = new PassedMarks(() => {});
 
@@ -81,7 +82,7 @@ class Scales {
     private readonly signal: AbortSignal | undefined,
   ) {}
 
-  /** What is marked from now on is reached by this name. */
+  /** Attributes the following marks to this name. */
   turnTo(name: Pick<NameUsage, 'kind' | 'name'>): void {
     this.#names.push({ ...name, bytes: 0, aloneBytes: 0 });
     this.marks = new PassedMarks((blob, size) => {
@@ -92,7 +93,7 @@ class Scales {
     });
   }
 
-  /** Weighs what is left. */
+  /** Looks up and counts the blobs of unknown size. */
   async settle(): Promise<void> {
     const blobs = this.#unweighed;
     this.#unweighed = [];

@@ -1,5 +1,6 @@
-// The blobs of a cache on several nodes. When clients read one, wherever they do, the nodes that keep it are told, since they let go of
-// what was used least lately. They hear of it a little later, and of many blobs at a time: nobody was promised anything.
+// A `BlobStore` for a replicated cache. It reports reads to the blob's replicas, so that their LRU eviction sees reads
+// that were served elsewhere. Reports are delayed and batched, which is safe because a read promises the client
+// nothing.
 
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -29,7 +30,7 @@ export class ReadReportingStore extends ForwardingStore {
   }
 
   #note(hash: BlobHash): void {
-    // What is left out when there are too many is likely to be read again.
+    // A blob that is dropped from a full batch will probably be read again.
     if (this.#used.size < limits.readReportCountMax) this.#used.set(hashKey(hash), hash);
     this.#cancel ??= this.#clock.after(limits.readReportMilliseconds, () => this.#tell());
   }
@@ -38,7 +39,7 @@ export class ReadReportingStore extends ForwardingStore {
     const used = [...this.#used.values()];
     this.#used = new Map();
     this.#cancel = undefined;
-    // A blob that somebody relies on stays for a while. Nodes that do not answer go by what they know.
+    // A `stat` with an intent renews the leases. A replica that misses the report evicts by its own data.
     super.stat(used, { intent: 'keep' }).catch(() => {});
   }
 

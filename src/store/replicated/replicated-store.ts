@@ -1,10 +1,11 @@
-// A `BlobStore` that keeps several copies of each blob on the nodes of a cluster. See `placement.ts` for where they lie.
-//   - A write is answered when a majority of the blob's replicas has it on disk. Each hashes what it receives.
-//     A writer may want more copies.
-//   - A replica that missed a write or a deletion is noted as behind before the answer, and fills what it lacks later.
-//   - For callers who rely on the answer a blob is present when a majority has it; others see it wherever it is.
-//   - A blob is absent only if no majority can be hidden among the nodes that did not answer; otherwise the call fails.
-// Every node's store, its own included, may be used by others at the same time.
+// A `BlobStore` that replicates each blob across the nodes of a cluster. `placement/placement.ts` says on which nodes.
+//   - Quorum write: a write is acknowledged when it is durable on a majority of the replicas, or on more if the writer
+//     asks for that. Each replica hashes the bytes that it receives.
+//   - A replica that missed a write or a delete is marked stale before the acknowledgement, and backfills later.
+//   - For a caller that relies on the result, a blob is present if a majority has it. For a reader, any replica is
+//     enough.
+//   - A read reports a blob as absent only if the unresponsive nodes cannot form a quorum. Otherwise it fails.
+// Other nodes may use every node's store concurrently, including the local one.
 
 import { unlessCanceled } from '../../base/async/interruptible.js';
 import { untilTrue } from '../../base/async/until-true.js';
@@ -48,7 +49,7 @@ export interface ReplicatedStoreDeps {
   readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
   readonly tombstones: Pick<Tombstones, 'record' | 'find'>;
   readonly clock: Clock;
-  /** As `WriteCopiesParts.freeBytes`. */
+  /** As `QuorumWriteDeps.freeBytes`. */
   readonly freeBytes?: () => Promise<number>;
 }
 
@@ -91,7 +92,7 @@ export class ReplicatedStore implements BlobStore {
     return this.#tracked(writeManyCopies(this.#deps, blobs, options));
   }
 
-  /** Takes a blob that was written to this node's own store alone to all that should have it. */
+  /** Replicates a blob that was written only to the local store. */
   async spread(written: WriteResult, options: Pick<WriteOptions, 'collectable' | 'signal'> = {}): Promise<WriteResult> {
     this.#refuseWhenClosed();
     return resultAfter([written], await this.#tracked(spreadBlob(this.#deps, written, options)));
@@ -107,7 +108,7 @@ export class ReplicatedStore implements BlobStore {
     return listGroups(this.#deps, (group) => readersOf(this.#deps, group), options);
   }
 
-  /** An estimate, when nodes are unequal or one does not answer. */
+  /** An estimate, extrapolated from the nodes that respond. */
   async usage(): Promise<StoreUsage> {
     this.#refuseWhenClosed();
     const { map, nodes, clock } = this.#deps;
@@ -132,21 +133,21 @@ export class ReplicatedStore implements BlobStore {
   }
 
   /**
-   * Resolves when this store goes by that placement, or a later one, and the writes and deletions of these blobs have ended that are
-   * under way then. `unavailable` when it does not hear of the placement.
+   * Waits until this store uses the given placement or a later one, and then for the writes and deletes of these blobs
+   * that are in flight. Fails with `unavailable` if the placement does not arrive in time.
    */
   async settled(blobs: readonly BlobHash[], placementRevision: number): Promise<void> {
     const { map, clock, changes } = this.#deps;
     const isKnown = () => this.#isClosed || map.placementRevision >= placementRevision;
     const onChange = (listener: () => void) => map.onChange(listener);
     if (!(await untilTrue(isKnown, onChange, clock, limits.placementLagMilliseconds))) {
-      throw new CairnError('unavailable', `${map.self} has yet to hear where copies lie now`);
+      throw new CairnError('unavailable', `${map.self} has not received the current placement yet`);
     }
     const meant = new Set(blobs.map(hashKey));
     await changes.settled((blob) => meant.has(hashKey(blob)));
   }
 
-  /** Waits for writes under way. The stores of the nodes stay open. */
+  /** Waits for the writes in flight. Does not close the nodes' stores. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled([...this.#underWay]);

@@ -1,5 +1,5 @@
-// A node's own store, as its clients use it until other nodes have copies of the blobs, too. A write or a deletion that is under way when
-// that begins has passed the others by, so it is taken to them before it is answered.
+// The local store as clients use it until replication begins. A write or delete that is in flight when replication
+// begins has bypassed the other replicas, so it is applied to them before it is acknowledged.
 
 import { Semaphore } from '../../base/async/semaphore.js';
 import type {
@@ -19,7 +19,7 @@ import type { ReplicatedStore } from './replicated-store.js';
 
 export interface UnreplicatedStoreDeps {
   readonly store: BlobStore;
-  /** Whether other nodes have copies by now. */
+  /** Whether replication has begun. */
   readonly isReplicated: () => boolean;
   readonly others: Pick<ReplicatedStore, 'spread' | 'delete'>;
 }

@@ -1,5 +1,5 @@
-// Deletes blobs on all nodes that have them. The tombstones are written first; a node that misses the deletion is marked as stale before
-// the response.
+// Quorum delete without a prepare phase, for forced deletes and other callers that need no vote. Tombstones are written
+// first. A replica that misses the delete is marked stale before the delete is acknowledged.
 
 import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -9,7 +9,7 @@ import { askAbout } from '../quorum/query-replicas.js';
 import { enoughWithout, groupAt, missedBy } from '../quorum/replica-set.js';
 import type { WriteCopiesDeps } from '../write/write-quorum.js';
 
-/** Deletes nothing when it is known beforehand that too few nodes can be reached. */
+/** Deletes nothing if it is known in advance that no quorum is reachable. */
 export function deleteCopies(
   deps: WriteCopiesDeps,
   hashes: readonly BlobHash[],
@@ -25,7 +25,7 @@ async function deleteOnAll(
 ): Promise<boolean[]> {
   const { map, behind, tombstones } = deps;
   refuseWhenCutOff(map);
-  // Parts that come back are collected once more.
+  // If a collectable blob reappears, GC deletes it again.
   const withOldBlobs = options.collectableOnly ? [] : map.withOldBlobs;
   const isUp = (nodeId: string) => map.isUp(nodeId);
   const known = { placement: map.placement, withOldBlobs };
@@ -53,7 +53,7 @@ async function deleteOnAll(
     return new Set(asked.filter((nodeId) => !silent.has(nodeId)));
   });
   const isGone = (at: number) => canDelete(quorum, hashes[at]!, (nodeId) => reached[at]!.has(nodeId));
-  // Where most have kept theirs, those that have not must fetch them again.
+  // If the delete has no quorum, the replicas that applied it must fetch the blob again.
   await behind.note(() =>
     reached.flatMap((done, at) => missedBy(map, hashes[at]!, isGone(at) ? done : new Set(), 'deletion')),
   );

@@ -1,10 +1,12 @@
-// Deletes blobs whose copies lie on several nodes, with clients on all of them. In this order:
-//   1. A majority of a blob's replicas condemns it: from now on nobody is told that it is there who would rely on that.
-//   2. All nodes that have clients say which of the blobs these hold. Whoever was told before that one is there has its hold by now.
-//   3. The caller looks at the roots once more, in a new epoch: see `retain/deletion-epoch.ts`.
-//   4. The replicas that have condemned a blob delete it, unless it was stored again.
-// Every node may sweep at any time, also one that was frozen in between: a replica deletes only what it still condemns. What a cache has
-// promised is known to a majority of the blob's replicas, and so to one of those that condemn it, which refuses.
+// The initiator of a two-phase delete of replicated blobs, which may have clients on every node:
+//   1. Prepare. A majority of a blob's replicas hides it from callers that would rely on it.
+//   2. Vote. Every node with clients reports which of the blobs they hold. A client that found a blob before step 1 has
+//      its hold by now.
+//   3. The caller advances the epoch and checks the GC roots again (`gc/deletion-epoch.ts`).
+//   4. Commit. The replicas that prepared a blob delete it, unless it was written again.
+// Any node may initiate a delete at any time, and may pause between the steps: a replica deletes only blobs that are
+// still prepared. A cache's lease is recorded on a majority of the replicas, so at least one replica in step 1 knows it
+// and refuses.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
@@ -31,19 +33,21 @@ export interface TwoPhaseDeletesDeps {
   readonly changes: Pick<ChangesUnderWay, 'add'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
-  /** Names of the nodes that have clients. `failed_precondition` while there are some that know nothing of sweeps. */
+  /**
+   * The ids of the nodes that have clients. Fails with `failed_precondition` if a node does not support the protocol.
+   */
   clientNodes(): Promise<readonly string[]>;
   nodeOf(nodeId: string): DeleteParticipant;
 }
 
-/** See `PendingDeletes` in `retain/`. */
+/** See `PreparedDelete` in `gc/shared-blobs.ts`. */
 export interface BegunSweep {
   readonly blobs: readonly BlobHash[];
   readonly refused?: ReadonlyMap<string, CairnError>;
   end(unneeded: readonly BlobHash[]): Promise<SweptBlobs>;
 }
 
-/** Everybody who keeps one of the blobs, with its group. */
+/** Every node that the placement names for one of the blobs, with the partition. */
 export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): Missed[] {
   return [...new Set(blobs.map((blob) => partitionOf(placement, blob)))].flatMap((group) => {
     const { replicas, joining, leaving } = placement.groups[group]!;
@@ -55,7 +59,7 @@ interface Sweep {
   readonly name: string;
   readonly cause: DeletionCause;
   readonly beganAt: number;
-  /** What each node that was asked has condemned, by `hashKey`. */
+  /** The blobs that each contacted node has prepared, by `hashKey`. */
   readonly condemned: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
@@ -74,7 +78,7 @@ export class TwoPhaseDeletes {
     this.#nodes = new NodeStores({ of: deps.nodeOf, clock: deps.clock });
   }
 
-  /** See `SharedBlobs` in `retain/`. */
+  /** See `SharedBlobs` in `gc/shared-blobs.ts`. */
   refusals(blobs: readonly BlobHash[]): ReadonlyMap<string, CairnError> {
     const { map } = this.#deps;
     if (map.isCurrent) return this.#refusals(blobs, () => (nodeId) => map.isUp(nodeId));
@@ -82,7 +86,7 @@ export class TwoPhaseDeletes {
     return new Map(blobs.map((blob) => [hashKey(blob), reason]));
   }
 
-  /** `reaches` tells which nodes take part in the deletion of a blob. */
+  /** `reaches(blob)` selects the nodes that take part in deleting the blob. */
   #refusals(
     blobs: readonly BlobHash[],
     reaches: (blob: BlobHash) => (nodeId: string) => boolean,
@@ -93,8 +97,8 @@ export class TwoPhaseDeletes {
   }
 
   /**
-   * See `SharedBlobs` in `retain/`. Fails with `unavailable` or `timeout` when a node with clients does not answer. What they hold goes
-   * all the same when somebody has ordered it.
+   * Steps 1 and 2. Fails with `unavailable` or `timeout` if a node with clients does not respond. An explicit delete
+   * ignores holds, and so skips the vote.
    */
   async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
     if (cause !== 'ordered') return this.#condemnUnheld(blobs, cause);
@@ -105,7 +109,7 @@ export class TwoPhaseDeletes {
   }
 
   async #condemnUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
-    // What is in use is not touched, so that nobody has to wait for it.
+    // Filter out held blobs first, so that their clients do not have to wait for the delete.
     const free = await this.#unheld(blobs);
     const sweep = await this.#begin(free, cause);
     const end = (unneeded: readonly BlobHash[]) => this.#end(sweep, unneeded);
@@ -118,7 +122,7 @@ export class TwoPhaseDeletes {
     }
   }
 
-  /** Those that no client holds, on any node. */
+  /** Collects the votes: returns the blobs that no client on any node holds. */
   async #unheld(blobs: readonly BlobHash[]): Promise<readonly BlobHash[]> {
     const { clientNodes, nodeOf } = this.#deps;
     if (blobs.length === 0) return [];
@@ -147,7 +151,7 @@ export class TwoPhaseDeletes {
       (node, some) => node.condemn(name, some, cause),
       (done) => blobs.every((blob) => this.#isEnough(cause, blob, (nodeId) => done.has(nodeId))),
     );
-    // What has to stay on one node stays on all.
+    // One replica's refusal vetoes the blob on all of them.
     const staying = new Set([...answers.values()].flat().map(hashKey));
     const keysOf = (nodeId: string) => (answers.has(nodeId) ? questions.get(nodeId)! : []).map(hashKey);
     const condemned = new Map(
@@ -156,7 +160,7 @@ export class TwoPhaseDeletes {
     return { name, cause, beganAt, condemned };
   }
 
-  /** What each node answers about its blobs. When that is enough, a node that hangs is waited for no longer than a slow one deserves. */
+  /** Sends each node its blobs. Once `isEnough` holds, the remaining nodes get only a short grace period. */
   async #askAll<T>(
     questions: ReadonlyMap<string, readonly BlobHash[]>,
     ask: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
@@ -180,8 +184,8 @@ export class TwoPhaseDeletes {
   }
 
   /**
-   * Every explicit delete gets a tombstone. Collected and evicted blobs get one only if a node misses the deletion: if a restored
-   * snapshot brings one back, it is collected or evicted again.
+   * Every explicit delete gets a tombstone. Collected and evicted blobs get one only if a node misses the delete: if a
+   * restored snapshot brings one back, it is collected or evicted again.
    */
   async #recordAndDelete(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
     if (sweep.cause === 'ordered' && this.#deps.map.isCurrent) {
@@ -195,7 +199,7 @@ export class TwoPhaseDeletes {
 
   async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
     const { map, clock, behind, tombstones } = this.#deps;
-    // After a long pause the replicas may have given up.
+    // After a long pause the replicas may have aborted the transaction.
     const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
     const going = isLate || !map.isCurrent ? [] : unneeded;
     const questions = new Map(
@@ -224,7 +228,7 @@ export class TwoPhaseDeletes {
         const isAsked = ({ nodeId }: Missed) => isCondemnedAt({ condemned }, blob)(nodeId);
         const mayBeGone = ({ nodeId }: Missed) => isGoneAt(blob)(nodeId) || !answers.has(nodeId);
         if (!holders.some((holder) => isAsked(holder) && mayBeGone(holder))) return [];
-        // Where most have kept theirs, those that have not must fetch them again.
+        // If the delete has no quorum, the replicas that applied it must fetch the blob again.
         return holders.filter(({ nodeId }) => !isGone(blob) || !isGoneAt(blob)(nodeId));
       }),
     );
@@ -238,7 +242,10 @@ export class TwoPhaseDeletes {
     };
   }
 
-  /** Whether the blob can be deleted when these nodes take part. What nobody has ordered may come back, and goes another time. */
+  /**
+   * Whether these nodes are a delete quorum for the blob. GC and eviction need only a majority: a blob that reappears
+   * is deleted again.
+   */
   #isEnough(cause: DeletionCause, blob: BlobHash, takesPart: (nodeId: string) => boolean): boolean {
     const { placement, withOldBlobs } = this.#deps.map;
     return canDelete({ placement, withOldBlobs: cause === 'ordered' ? withOldBlobs : [] }, blob, takesPart);

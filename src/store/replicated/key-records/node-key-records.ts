@@ -1,9 +1,9 @@
-// What nodes ask of each other's notes.
+// The key record interface between nodes.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { KeyRecord } from '../../../base/key-record-store.js';
 
-/** A reference that needs a blob. */
+/** A cache key or alias that references a blob. */
 export interface NeedingReference {
   readonly blob: BlobHash;
   readonly namespace: string;
@@ -13,13 +13,16 @@ export interface NeedingReference {
 export interface NodeKeyRecords {
   /** As `KeyRecordStore.read`. */
   readNotes(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]>;
-  /** Writes those notes that win over what the node has. `conflict` when it does not keep one of them. */
+  /**
+   * Writes the records that are newer than the node's own. Fails with `conflict` if it is not a replica for one of
+   * them.
+   */
   mergeNotes(keyRecords: readonly KeyRecord[]): Promise<void>;
   /**
-   * In order of keys, from behind `after`; none mean the end. Empty ones say nothing: they are damaged, or only tell how far the node has
-   * looked.
+   * Returns the next page after `after`, in key order; an empty page is the end. A record with no bytes is either
+   * damaged or only a cursor for the next page.
    */
   listNotes(after: BlobHash | undefined): Promise<KeyRecord[]>;
-  /** For each of the blobs that the node's references need, one of these. */
+  /** Returns one reference on this node for each blob that has any. */
   findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]>;
 }

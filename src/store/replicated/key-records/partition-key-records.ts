@@ -1,5 +1,5 @@
-// Moves notes between the nodes that keep a group, and lists those of all groups. Later notes win wherever they meet, so it is enough to
-// hand over all there are.
+// Backfill, hand-off and listing of key records, by partition. Records merge by last-writer-wins, so it is enough to
+// transfer all of them.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -16,7 +16,7 @@ export interface PartitionKeyRecordsDeps {
   readonly map: ClusterMap;
   readonly own: ReplicaKeyRecords;
   readonly nodes: NodeStores<NodeKeyRecords>;
-  /** The notes of the whole cluster. */
+  /** The cluster-wide store. */
   readonly replicated: Pick<KeyRecordStore, 'write'>;
 }
 
@@ -27,7 +27,7 @@ export class PartitionKeyRecords {
     this.#deps = deps;
   }
 
-  /** Fetches from each of the nodes what this one lacks of the group. */
+  /** Merges the partition's records from each of the nodes into the local replica. */
   async fill(group: number, nodeIds: readonly string[], signal: AbortSignal | undefined): Promise<void> {
     const { nodes, own } = this.#deps;
     for (const nodeId of nodeIds) {
@@ -36,13 +36,13 @@ export class PartitionKeyRecords {
     }
   }
 
-  /** Whether this node has some of the group. */
+  /** Whether this node has any record of the partition. */
   async hasOwn(group: number, signal: AbortSignal | undefined): Promise<boolean> {
     const pages = this.#pages(group, (after) => this.#deps.own.listNotes(after), signal);
     return (await pages.next()).done !== true;
   }
 
-  /** Leaves to the others what this node has of the group, which it then has no more. */
+  /** Writes the local records of the partition to its replicas, and deletes them here. */
   async leave(group: number, signal: AbortSignal | undefined): Promise<void> {
     const { replicated, own } = this.#deps;
     for await (const keyRecords of this.#pages(group, (after) => own.listNotes(after), signal)) {
@@ -51,7 +51,7 @@ export class PartitionKeyRecords {
     }
   }
 
-  /** Those of the whole cluster, in order of their keys, from behind `after`; none mean the end. */
+  /** Returns the next page of the cluster's records after `after`, in key order; an empty page is the end. */
   async list(after: BlobHash | undefined): Promise<readonly KeyRecord[]> {
     const { nodes, map } = this.#deps;
     const { placement } = map;

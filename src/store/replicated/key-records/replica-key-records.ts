@@ -1,5 +1,6 @@
-// This node's own notes, as all nodes of the cluster use them, this one included. It takes only notes of groups that it keeps. Of two
-// notes under one key the later one stays, in whichever order they come, so nodes that have met the same notes agree.
+// The local replica of the key records, which serves all nodes, including this one. It accepts records only for its own
+// partitions. Conflicts are resolved by last-writer-wins, so replicas that have received the same records agree, in any
+// order of arrival.
 
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
@@ -15,7 +16,7 @@ export interface ReplicaKeyRecordsDeps {
   readonly keyRecords: LocalKeyRecordStore;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** Whether the first of two notes under one key wins. */
+  /** Whether the first of two records with the same key wins. */
   readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
   readonly findReferences: NodeKeyRecords['findReferences'];
 }
@@ -24,7 +25,7 @@ const nothing = new Uint8Array(0);
 
 export class ReplicaKeyRecords implements NodeKeyRecords {
   readonly #deps: ReplicaKeyRecordsDeps;
-  /** Keys of notes that may be dropped, by `hashKey`. Whoever writes one of them takes it out. */
+  /** The keys that each running `drop` is about to remove, by `hashKey`. A write removes its key from these sets. */
   readonly #unused = new Set<Set<string>>();
 
   constructor(deps: ReplicaKeyRecordsDeps) {
@@ -43,9 +44,12 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
       return replicas.includes(self) || joining.includes(self);
     };
     const onChange = (listener: () => void) => map.onChange(listener);
-    // The sender may know more than this node, which then hears of it soon.
+    // The sender may have a newer placement, which this node will see shortly.
     if (!(await untilTrue(() => keyRecords.every(keeps), onChange, clock, limits.placementLagMilliseconds))) {
-      throw new CairnError('conflict', `${self} does not keep these notes: the sender has an old placement`);
+      throw new CairnError(
+        'conflict',
+        `${self} is not a replica for these key records: the sender's placement is outdated`,
+      );
     }
     await this.#deps.keyRecords.write(keyRecords, (known, { key, bytes }) => {
       for (const unused of this.#unused) unused.delete(hashKey(key));
@@ -56,7 +60,8 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
   async listNotes(after: BlobHash | undefined): Promise<KeyRecord[]> {
     const { keyRecords, map } = this.#deps;
     if (keyRecords.count === 0) return [];
-    // There may be few among very many blobs, and who asks wants those of one group.
+    // Stop at the end of the partition: records may be sparse among many blobs, and the caller wants only one
+    // partition.
     const end = endBehind(map.placement, after);
     const found = await keyRecords.list(after, limits.keyRecordsMoveBatchCountMax, end);
     if (found.length === 0 && end !== undefined) return [{ key: end, bytes: nothing }];
@@ -68,8 +73,8 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
   }
 
   /**
-   * Drops notes, except those that `findHeld` names, by `hashKey`, and those that somebody writes meanwhile: he counts on them, as on
-   * whatever they lead to.
+   * Drops the records, except those whose `hashKey` is returned by `findHeld` and those that are written meanwhile. The
+   * writer of a record relies on it, and on the blobs that it references.
    */
   async drop(keyRecords: readonly FoundKeyRecord[], findHeld: () => Promise<ReadonlySet<string>>): Promise<void> {
     const unused = new Set(keyRecords.map(({ key }) => hashKey(key)));
@@ -83,7 +88,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     }
   }
 
-  /** For notes that others have by now. */
+  /** For records that have been handed off. */
   async delete(keys: readonly BlobHash[]): Promise<void> {
     await this.#deps.keyRecords.delete(keys);
   }

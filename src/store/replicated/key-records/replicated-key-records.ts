@@ -1,7 +1,8 @@
-// The notes of a cluster. Each lies on the replicas of its key's group, as blobs do.
-//   - A write is answered when a majority of the replicas has it on disk. A replica that missed it is noted as behind before that.
-//   - So a replica that is not behind knows what was written last, and is believed by itself. Other nodes hear a little later who is
-//     behind, and until then may answer with what was there before.
+// Replicated key records. Each is stored on the replicas of its key's partition, like a blob.
+//   - Quorum write: a write is acknowledged when it is durable on a majority, and the replicas that missed it are
+//     marked stale.
+//   - Read one: a replica that is not stale has the latest write, so its response is enough. Stale marks reach the
+//     other nodes with a short delay, during which a read may return the previous value.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHash } from '../../../base/digest.js';
@@ -22,9 +23,9 @@ export interface ReplicatedKeyRecordsDeps extends AskAboutDeps<NodeKeyRecords> {
   readonly map: ClusterMap;
   readonly nodes: NodeStores<NodeKeyRecords>;
   readonly behind: Pick<StaleMarks, 'note'>;
-  /** As `OwnNodeNotesParts.isLater`. */
+  /** As `ReplicaKeyRecordsDeps.isLater`. */
   readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
-  /** Of this node, which hears of most notes. */
+  /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];
 }
 
@@ -39,7 +40,7 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
 
   async read(keys: readonly BlobHash[]): Promise<(Uint8Array | undefined)[]> {
     const ask = (keyRecords: NodeKeyRecords, some: readonly BlobHash[]) => keyRecords.readNotes(some);
-    /** Groups whose nearest reader has all notes that were answered. */
+    /** The partitions whose nearest reader has every acknowledged write. */
     const believed = new Set<number>();
     const nearestOf = (group: number) => {
       const [nearest] = this.#readers(group);
@@ -93,15 +94,15 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     return isReplica && map.isCurrent && !map.isBehind(nodeId, group);
   }
 
-  /** Whether what was written last could be on these nodes alone. */
+  /** Whether the latest write could exist only on these nodes. */
   #canHide(key: BlobHash, silent: readonly string[]): boolean {
     return canHide(this.#deps.map, this.#partitionOf(key), silent);
   }
 
-  /** Fails if a note that nobody has could be on a majority of the nodes that did not answer. */
+  /** Throws if a record that was not found could be on a quorum of unresponsive nodes. */
   #refuseToGuess(key: BlobHash, silent: readonly string[]): void {
     if (!this.#canHide(key, silent)) return;
-    throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked what lies under a key`);
+    throw new CairnError('unavailable', `cannot read the key: no response from ${silent.join(', ')}`);
   }
 
   write(keyRecords: readonly KeyRecord[]): Promise<void> {
@@ -143,18 +144,18 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     if (left.length > 0) await this.#write(left, isLast);
   }
 
-  /** Replicas that have them already write nothing. */
+  /** Replicas that already have the records write nothing. */
   keep(keyRecords: readonly KeyRecord[]): Promise<void> {
     return this.write(keyRecords);
   }
 
-  /** Of all nodes. `unavailable` when so many do not answer that a reference could be overlooked. */
+  /** Queries all nodes. Fails with `unavailable` if so many are unresponsive that a reference could be missed. */
   async findReferences(blobs: readonly BlobHash[]): Promise<NeedingReference[]> {
     if (blobs.length === 0) return [];
     const { map, nodes, clock } = this.#deps;
-    // Neighbours often are the same object.
+    // Adjacent partitions are often the same object.
     const groups = [...new Set(map.placement.groups)];
-    // Those who joined with references of their own may be the only ones that have them.
+    // A node with pre-existing data may have references that no other node has.
     const { withOldBlobs } = map;
     const keepers = groups.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
     const holders = [...new Set([...keepers, ...withOldBlobs])];
@@ -171,7 +172,10 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const answers = await gatherCopies(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
     if (isHidden(answers)) {
       const silent = holders.filter((nodeId) => !answers.done.has(nodeId));
-      throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked what needs these blobs`);
+      throw new CairnError(
+        'unavailable',
+        `cannot check the references to these blobs: no response from ${silent.join(', ')}`,
+      );
     }
     return holders.flatMap((nodeId) => answers.done.get(nodeId) ?? []);
   }

@@ -1,11 +1,11 @@
-// Tries one way after the other until one succeeds. The next is begun when the one before it fails, or takes suspiciously long.
+// Failover with hedging: tries the alternatives in order, and starts the next when the previous one fails or is slow.
 
 export interface FirstToSucceedOptions {
-  /** Calls back when the next way should be tried, though the last has not failed. Returns a function that cancels that. */
+  /** Schedules the callback that starts the next alternative early. Returns a function that cancels it. */
   readonly hedge?: ((callback: () => void) => () => void) | undefined;
 }
 
-/** Fails as the first way did when all fail. There must be one way at least. */
+/** If all alternatives fail, rejects with the first failure. `attempts` must not be empty. */
 export function firstToSucceed<T>(
   ways: readonly (() => Promise<T>)[],
   { hedge = () => () => {} }: FirstToSucceedOptions = {},

@@ -1,12 +1,12 @@
-// When a second node is asked because the first is slow. That helps against a node that stalls, and would make it worse when all are
-// slow because there is too much to do: so hedges are a small share of all reads.
+// The policy for hedged reads: when to send a slow read to a second replica. Hedging masks a stalled node but amplifies
+// an overload, so a token bucket limits hedges to a small fraction of all reads.
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 
 export class Hedges {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
-  /** Hedges that may be begun now. */
+  /** One token per hedge. */
   #tokens: number = limits.hedgesCountMax;
   #usualMilliseconds: number = limits.hedgeMilliseconds.least;
 
@@ -14,7 +14,9 @@ export class Hedges {
     this.#clock = clock;
   }
 
-  /** Calls back when the read that begins now takes much longer than others, if there may be a hedge then. */
+  /**
+   * Calls back after a multiple of the average read latency, if a token is available. Returns a function that cancels.
+   */
   after(callback: () => void): () => void {
     const { least, most, factor } = limits.hedgeMilliseconds;
     const milliseconds = Math.min(Math.max(factor * this.#usualMilliseconds, least), most);
@@ -25,7 +27,7 @@ export class Hedges {
     });
   }
 
-  /** Measures a read from another node. */
+  /** Runs a remote read, adds its latency to the moving average, and refills the token bucket. */
   async measure<T>(read: () => Promise<T>): Promise<T> {
     const began = this.#clock.monotonic();
     const answer = await read();

@@ -1,5 +1,6 @@
-// The stores of all nodes, this one's included. A node that does not answer is left alone for a while, so that not every call has to
-// find out by itself. Then one call tries it, and until that is answered the others go on without the node.
+// The stores of all nodes, including this one, each behind a circuit breaker. An unresponsive node is backed off
+// exponentially, so that not every call has to time out. After the backoff one call probes the node, and other calls
+// avoid it until the probe succeeds or another backoff period has passed.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -7,15 +8,15 @@ import { CairnError, errorCode } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 
 export interface NodeStoresDeps<Store> {
-  /** The store of a node, as often as it is asked for. Its calls fail with `unavailable` or `timeout` when the node does not answer. */
+  /** Called for each request. The store's methods fail with `unavailable` or `timeout` if the node does not respond. */
   of(nodeId: string): Store;
   readonly clock: Pick<Clock, 'monotonic'>;
 }
 
-/** Why a call to a node is given up that others have not waited for. */
+/** The abort reason for a straggler whose grace period has ended. */
 export const tooSlow: CairnError = new CairnError(
   'timeout',
-  'this node took so much longer than the others that they did not wait for it',
+  'the node responded too slowly compared with the other replicas',
 );
 
 interface Rest {
@@ -38,7 +39,10 @@ export class NodeStores<Store = BlobStore> {
     return rest !== undefined && rest.until > this.#deps.clock.monotonic();
   }
 
-  /** `signal` ends the question. If it does so with `tooSlow`, and the node has answered nothing else meanwhile, it hangs. */
+  /**
+   * If `signal` aborts with `tooSlow` and the node has completed no other call meanwhile, the node counts as
+   * unresponsive.
+   */
   async ask<T>(nodeId: string, question: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const { clock } = this.#deps;
     const askedAt = clock.monotonic();
@@ -58,7 +62,7 @@ export class NodeStores<Store = BlobStore> {
     }
   }
 
-  /** To be called when a node is needed that may be back. Its next failure counts as one more. */
+  /** Ends the node's backoff early, because it is needed for a quorum. Another failure still doubles the backoff. */
   wake(nodeId: string): void {
     const rest = this.#resting.get(nodeId);
     if (rest !== undefined) this.#resting.set(nodeId, { ...rest, until: this.#deps.clock.monotonic() });
@@ -66,7 +70,7 @@ export class NodeStores<Store = BlobStore> {
 
   #rest(nodeId: string, askedAt: number): void {
     const before = this.#resting.get(nodeId);
-    // Calls that were under way together fail together, and count as one failure.
+    // Concurrent calls fail together, and count as one failure.
     if (before !== undefined && askedAt <= before.begunAt) return;
     const begunAt = this.#deps.clock.monotonic();
     const { first, most } = limits.nodeRestMilliseconds;
@@ -75,7 +79,7 @@ export class NodeStores<Store = BlobStore> {
   }
 }
 
-/** Whether a failed call says nothing but that the node could not be asked. */
+/** Whether the error only means that the node did not respond. */
 export function isSilence(error: unknown): boolean {
   const code = errorCode(error);
   return error instanceof CairnError && (code === 'unavailable' || code === 'timeout');

@@ -1,5 +1,5 @@
-// What one server of a cluster promises about a blob, the others have to keep, since they have the copies. So all of them are caches
-// that keep blobs for the same time, or none is.
+// Every replica has to honour the leases that any node grants. So either all nodes of a cluster are caches with the
+// same lease duration, or none is.
 
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
@@ -11,7 +11,7 @@ import type { Nodes } from '../../../cluster/nodes.js';
 
 const prefix = 'keeps-seconds-';
 
-/** What a server says of itself when it joins. Without a time it keeps blobs until they are deleted. */
+/** The capabilities that advertise a node's lease duration. `keepSeconds` is undefined unless the node is a cache. */
 export function cacheCapabilities(keepSeconds: number | undefined): readonly string[] {
   return keepSeconds === undefined ? [] : [`${prefix}${keepSeconds}`];
 }
@@ -20,21 +20,22 @@ export interface TermsDeps {
   readonly self: string;
   readonly keepSeconds: number | undefined;
   readonly nodes: Pick<Nodes, 'list' | 'onChange'>;
-  /** With what the steward has heard of them. */
+  /** The nodes with their latest heartbeats. */
   known(): Promise<readonly Pick<KnownNode, 'nodeId' | 'heartbeat'>[]>;
   readonly clock: Pick<Clock, 'after'>;
 }
 
 /**
- * `failed_precondition` when a server is alive that has other terms than this one. Servers that were all stopped together may still
- * count as online, with the terms that they had: they are waited for.
+ * Fails with `failed_precondition` if a live node has different cache settings. After a restart of the whole cluster,
+ * stopped nodes may still be registered as online with their old settings, so this waits until they rejoin or are
+ * marked offline.
  */
 export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: TermsDeps): Promise<void> {
   const [own] = cacheCapabilities(keepSeconds);
   const others = () => nodes.list().filter((node) => node.nodeId !== self && node.isOnline && termsOf(node) !== own);
   while (others().length > 0) {
     const alive = (await known()).filter(({ heartbeat }) => heartbeat !== undefined).map(({ nodeId }) => nodeId);
-    // What a server says of itself may be seen a little later than that it is alive.
+    // A node's new registration may become visible slightly later than its heartbeat.
     const isAgreed = () => others().length === 0;
     await untilTrue(isAgreed, (listener) => nodes.onChange(listener), clock, limits.placementLagMilliseconds);
     const other = others().find(({ nodeId }) => alive.includes(nodeId));
@@ -48,9 +49,9 @@ function termsOf({ capabilities }: Pick<ClusterNode, 'capabilities'>): string | 
 
 function otherTerms(node: Pick<ClusterNode, 'nodeId' | 'capabilities'>): CairnError {
   const terms = termsOf(node);
-  const theirs = terms === undefined ? 'is no cache' : `is a cache with --keep ${terms.slice(prefix.length)}s`;
+  const theirs = terms === undefined ? 'is not a cache' : `is a cache with --keep ${terms.slice(prefix.length)}s`;
   return new CairnError(
     'failed_precondition',
-    `${node.nodeId} ${theirs}: give all servers of a cluster --max-size and the same --keep, or none`,
+    `${node.nodeId} ${theirs}: start all servers of a cluster with --max-size and the same --keep, or all without`,
   );
 }

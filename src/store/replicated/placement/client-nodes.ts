@@ -1,14 +1,15 @@
-// Which nodes have to be asked before parts are deleted.
+// The nodes that must vote in a two-phase delete.
 
 import { CairnError } from '../../../base/errors.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 
-/** A node that says this tells what its clients hold, and stores no root without a look at the epoch. */
+/** The capability of a node that reports its clients' holds, and checks the deletion epoch when it commits a root. */
 export const supportsTwoPhaseDelete = 'sweeps-parts';
 
 /**
- * Names of the nodes that may have clients. `members` names those that keep the metadata, as servers of release 0.1.0 may that are in
- * no other list. `failed_precondition` as long as one of them all knows nothing of sweeps, even if it is away: it may come back.
+ * Returns the ids of the nodes that may have clients. `members` are the Raft members, which may include servers of
+ * release 0.1.0 that are not in `nodes`. Fails with `failed_precondition` if any node lacks the capability, even an
+ * offline one, since it may return.
  */
 export function clientNodes(
   nodes: readonly Pick<ClusterNode, 'nodeId' | 'capabilities' | 'isOnline'>[],
@@ -22,7 +23,7 @@ export function clientNodes(
     const names = [...new Set(old)].join(', ');
     throw new CairnError(
       'failed_precondition',
-      `parts are collected when all servers run this release: not yet ${names}`,
+      `garbage collection is suspended until all servers run this release: upgrade ${names}`,
     );
   }
   return nodes.filter(({ isOnline }) => isOnline).map(({ nodeId }) => nodeId);

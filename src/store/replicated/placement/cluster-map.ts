@@ -1,35 +1,35 @@
-// What a node knows of its cluster at any moment, without asking.
+// A node's in-memory view of the cluster: the placement, the node states and the stale marks.
 
 import { CairnError } from '../../../base/errors.js';
 import type { Placement } from './placement.js';
 
 export interface ClusterMap {
-  /** The name of this node. */
+  /** The id of this node. */
   readonly self: string;
   readonly placement: Placement;
-  /** What was written about the cluster up to this revision of the metadata is known here. */
+  /** The map reflects all changes up to this revision of the metadata. */
   readonly revision: number;
   /** The revision of the placement's row; 0 while there is none. */
   readonly placementRevision: number;
-  /** False while changes may be missing. The node then takes no writes, and deletes nothing. */
+  /** False while the map may be missing changes. The node then refuses writes and deletes. */
   readonly isCurrent: boolean;
-  /** Whether the node is believed to answer. */
+  /** Whether the node is believed to be online. */
   isUp(nodeId: string): boolean;
-  /** Whether the node takes new blobs, as it does unless it is down or in maintenance. */
+  /** Whether the node is online and not in maintenance. */
   takesWrites(nodeId: string): boolean;
   /** Why the node takes no writes; undefined if it does. A node that was replaced or forgotten is `gone`. */
   absenceOf(nodeId: string): 'in maintenance' | 'offline' | 'gone' | undefined;
-  /** Whether the node may lack blobs of the group, or have some that were deleted. */
+  /** Whether the node may have missed writes or deletes in the partition. */
   isBehind(nodeId: string, group: number): boolean;
-  /** Whether the node has reported how its move of the group went, and waits for the placement to change. */
+  /** Whether the node has reported a move of the partition that the placement does not reflect yet. */
   hasReported(nodeId: string, group: number): boolean;
-  /** Nodes that may have blobs from before they joined, which the others have yet to get. */
+  /** Nodes that may have pre-existing blobs: blobs from before they joined, which are not replicated yet. */
   readonly withOldBlobs: readonly string[];
   /** False while a node of release 0.2.0 is registered, which deletes blobs without tombstones. */
   readonly recordsDeletions: boolean;
   /** 0 for this node, 1 for others in its zone, 2 for all others. */
   distance(nodeId: string): number;
-  /** Calls back after every change. Returns a function that stops that. */
+  /** Calls back after every change. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void;
 }
 
@@ -38,5 +38,8 @@ export function refuseWhenCutOff({ isCurrent }: Pick<ClusterMap, 'isCurrent'>): 
 }
 
 export function cutOff(): CairnError {
-  return new CairnError('unavailable', 'this node is cut off from the metadata of its cluster, and changes nothing');
+  return new CairnError(
+    'unavailable',
+    "this node is disconnected from the cluster's metadata, and refuses writes and deletes",
+  );
 }

@@ -1,16 +1,16 @@
-// What the state of a node means for the copies that it keeps.
+// Translates the node registry into the input of the placement algorithm.
 
 import { limits } from '../../../base/limits.js';
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 import type { DataNode } from './placement-target.js';
 
-/** A node that says this has blobs from before it was decided where they lie, and takes new ones until then. */
+/** The capability of a node with pre-existing blobs. It stores blobs locally until there is a placement. */
 export const holdsBlobs = 'holds-blobs';
 
-/** A node that says this writes a tombstone for each deletion that it coordinates. */
+/** The capability of a node that writes a tombstone for each delete that it initiates. */
 export const writesTombstones = 'writes-tombstones';
 
-/** All nodes, as candidates for copies. Masters keep blobs only where no other node does. `now` is in milliseconds of Unix time. */
+/** Nodes without the datanode role store blobs only if no node has that role. `now` is in milliseconds of Unix time. */
 export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[] {
   const isMeant = ({ roles }: ClusterNode) => roles.includes('datanode');
   const someAreMeant = nodes.some(isMeant);

@@ -1,4 +1,4 @@
-// How far a node is with handing off its partitions, and why it waits.
+// The progress of a draining node, and what blocks it.
 
 import type { ClusterNode } from '../../../cluster/node-rows.js';
 import type { Placement } from './placement.js';
@@ -7,15 +7,15 @@ import type { DataNode } from './placement-target.js';
 export interface DrainProgress {
   /** Partitions that still name the node. At 0 the node is empty, and can be stopped. */
   readonly partitionsLeft: number;
-  /** Set while the drain cannot finish without an operator: the cause, and what helps. */
+  /** Set while the drain cannot finish without an operator: the cause and the remedy. */
   readonly waitsBecause: string | undefined;
 }
 
 export interface DrainFacts {
   readonly placement: Placement;
-  /** As `dataNodes` gives them. */
+  /** The result of `dataNodes`. */
   readonly nodes: readonly DataNode[];
-  /** The cluster's setting. */
+  /** The configured replication factor. */
   readonly replicas: number;
 }
 

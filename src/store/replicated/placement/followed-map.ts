@@ -1,4 +1,4 @@
-// The map of the cluster, as the rows of the metadata under `cluster/` have it.
+// The `ClusterMap` that follows the metadata rows under `cluster/`.
 
 import { Listeners } from '../../../base/async/listeners.js';
 import type { NodeState } from '../../../cluster/cluster.js';
@@ -10,12 +10,12 @@ import { decodeMoveReport, type MoveReport, movedPrefix } from './move-reports.j
 import { decodePlacement, type Placement, placementKey } from './placement.js';
 import { behindPrefix, missedOfKey } from './stale-marks.js';
 
-/** Before there is a placement no node keeps anything. */
+/** Until the first placement is written, no node is a replica. */
 const noPlacement: Placement = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
 
 export interface FollowedMapDeps {
   readonly self: string;
-  /** Those under `cluster/`. */
+  /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'under' | 'revision' | 'isCurrent' | 'onChange'>;
   readonly nodes: {
     find(nodeId: string): { readonly isOnline: boolean; readonly state: NodeState; readonly zone: string } | undefined;
@@ -31,7 +31,7 @@ export class FollowedMap implements ClusterMap {
   #behind: GroupsByNode = new Map();
   #reports: readonly MoveReport[] = [];
   #reported: GroupsByNode = new Map();
-  /** Rows have changed since they were read here. */
+  /** The rows have changed since `#read` decoded them. */
   #isStale = true;
   readonly #listeners = new Listeners();
   readonly #stopFollowing: readonly (() => void)[];
@@ -67,7 +67,7 @@ export class FollowedMap implements ClusterMap {
     return this.#deps.rows.isCurrent;
   }
 
-  /** What nodes have reported, and the placement does not show yet. */
+  /** The move reports that the placement does not reflect yet. */
   get reports(): readonly MoveReport[] {
     this.#read();
     return this.#reports;

@@ -1,5 +1,5 @@
-// What becomes of groups that have lost too many of their nodes for good. Nodes find out by themselves that somebody is away, but never
-// that this is for ever: that is for operators to say.
+// Partitions that have permanently lost too many replicas. The cluster detects that a node is offline, but only an
+// operator can declare it lost, and accept the loss of its data.
 
 import { untilTrue } from '../../../base/async/until-true.js';
 import type { Clock } from '../../../base/clock.js';
@@ -23,10 +23,12 @@ export interface LostPartitionsDeps {
   readonly random: Random;
 }
 
-/** A node that is not known is gone for good. */
+/** A node that is not registered is permanently lost. */
 type IsKnown = (nodeId: string) => boolean;
 
-/** Groups of which too many nodes are gone for good for the others to know all blobs. They take no writes, and cannot be copied. */
+/**
+ * The partitions with neither a majority nor a current replica left. They accept no writes and cannot be backfilled.
+ */
 export function lostGroups({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: IsKnown): number[] {
   return [...map.placement.groups.entries()].flatMap(([index, group]) => {
     const left = group.replicas.filter(isKnown);
@@ -36,8 +38,8 @@ export function lostGroups({ map }: Pick<LostPartitionsDeps, 'map'>, isKnown: Is
 }
 
 /**
- * Has lost groups go on with what their other nodes have left, or with nothing, on one of `nodes`. `no_node` when a group needs one,
- * and none is open.
+ * Makes the lost partitions writable again with the data that is left. A partition without any surviving node restarts
+ * empty on one of `nodes`; fails with `no_node` if none of those is open.
  */
 export async function acceptLoss(
   deps: LostPartitionsDeps,
@@ -51,7 +53,7 @@ export async function acceptLoss(
       for (const index of lostGroups(deps, isKnown).slice(0, limits.lossesPerChangeCountMax)) {
         const { replicas, joining, leaving } = groups[index]!;
         const [first = newcomerFor(index, nodes), ...others] = [...replicas, ...leaving, ...joining].filter(isKnown);
-        // Those that leave send the first what it lacks, as long as they do not count as behind.
+        // The leaving nodes hand off what the first one lacks, provided that they are not marked stale.
         groups[index] = { replicas: [first], joining: [], leaving: others };
         for (const nodeId of [first, ...others]) {
           for (const key of [behindKey, movedKey]) rows.push({ start: textKey(key({ nodeId, group: index })) });
@@ -66,17 +68,17 @@ function newcomerFor(group: number, nodes: readonly DataNode[]): string {
   const drawn = nodes
     .filter(({ use }) => use === 'open')
     .map(({ nodeId, weight }) => ({ nodeId, order: draw(nameSeed(nodeId), group, weight) }));
-  if (drawn.length === 0) throw new CairnError('no_node', 'no node is there to take new blobs');
+  if (drawn.length === 0) throw new CairnError('no_node', 'no node is available to store new blobs');
   return drawn.reduce((least, each) => (each.order < least.order ? each : least)).nodeId;
 }
 
 interface Change {
   readonly groups: Placement['groups'];
-  /** Of the metadata, to be deleted with it. */
+  /** Metadata rows to delete in the same transaction. */
   readonly rows: readonly KeyRange[];
 }
 
-/** `next` gives undefined when nothing is to change. Resolves when the map shows the change. */
+/** `next` returns undefined for no change. Resolves when the map reflects the change. */
 async function changePlacement(
   { kv, map, clock, random }: LostPartitionsDeps,
   next: (placement: Placement) => Change | undefined,

@@ -1,6 +1,6 @@
-// What happens when a node comes back without blobs that it has acknowledged: with a new disk under its old name, or with an old copy of
-// its store. It must not count in any quorum. So its places as a replica go to a name that no node has, as if that machine were gone
-// for good, and the node is backfilled like any newcomer.
+// Handles a node that returns without blobs that it has acknowledged, because it has a new disk or an old copy of its
+// store. Such a node must not count in any quorum. So the placement replaces its id with a placeholder that matches no
+// node, as if the machine were lost, and the node is backfilled like a new one.
 
 import { prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
@@ -12,26 +12,26 @@ import { behindKey, behindPrefix, missedAgain } from './stale-marks.js';
 const storesPrefix = 'cluster/stores/';
 
 /**
- * To be called before the node looks at the placement, and before others can ask it for blobs. `storeId` names the store that it has
- * now. Returns whether that is another one than before.
+ * Records the id of the node's store, and returns whether it replaces another. Call this before the node reads the
+ * placement or serves blobs to its peers.
  */
 export function recordStoreId(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, storeId: string): Promise<boolean> {
   return changeStore(kv, nodeId, storeId);
 }
 
-/** Whether nodes keep blobs on their own disks. */
+/** Whether the nodes store blobs on their own disks. */
 export async function areBlobsOnNodes(kv: Pick<KvStore, 'range'>): Promise<boolean> {
   return (await kv.range(prefixRange(textKey(storesPrefix)), { limit: 1 })).items.length > 0;
 }
 
-/** Says the same of a node that is away, and may never come back. */
+/** Declares the store of an offline node lost. */
 export async function loseStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string): Promise<void> {
   await changeStore(kv, nodeId, undefined);
 }
 
 /**
- * For a store that has gone back in time. The node keeps its blobs and joins its partitions again, as a stale copy. `lostId` names the
- * state of the store that is lost. May be repeated after a failure.
+ * Handles a store that was rolled back. The node keeps its blobs, and rejoins its partitions as a stale replica.
+ * `lostId` identifies the lost state of the store. Safe to retry after a failure.
  */
 export async function demoteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: string, lostId: string): Promise<void> {
   for (;;) {
@@ -64,7 +64,7 @@ function lostName(nodeId: string, lostId: string): string {
   return `${nodeId} with the lost store ${lostId}`;
 }
 
-/** Without a new id, there is none. Returns whether the node had another one. */
+/** An undefined `storeId` removes the record. Returns whether the node's previous store is now lost. */
 async function changeStore(
   kv: Pick<KvStore, 'get' | 'txn'>,
   nodeId: string,
@@ -80,7 +80,7 @@ async function changeStore(
         ? { kind: 'delete', range: { start: storeKey } }
         : { kind: 'put', key: storeKey, value: textKey(storeId) },
     ];
-    // A node of an older release has not said which store it has.
+    // A node of an older release has not recorded its store.
     const isLost = lostId !== undefined || storeId === undefined;
     if (isLost && row !== undefined) {
       const value = encodePlacement(withoutStore(decodePlacement(row.value), nodeId, lostId ?? ''));
@@ -89,7 +89,7 @@ async function changeStore(
         success.push({ kind: 'delete', range: prefixRange(textKey(`${prefix}${nodeId}/`)) });
       }
     }
-    // The placement may be changing.
+    // The controller may be changing the placement concurrently.
     const compares = [unchanged(storeKey, known), unchanged(textKey(placementKey), row)];
     if ((await kv.txn({ compares, success })).succeeded) return isLost;
   }

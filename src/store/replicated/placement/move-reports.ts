@@ -1,12 +1,12 @@
-// What nodes report to whoever changes the placement, in rows of the metadata: `cluster/moved/NODE/GROUP`. A report is deleted in the
-// transaction that changes the placement by it.
+// The reports that nodes send to the placement controller, as metadata rows `cluster/moved/NODE/PARTITION`. The
+// transaction that applies a report to the placement also deletes it.
 
 import { textKey } from '../../../meta/keys.js';
 
 /**
- * - `filled`: the node has every blob of the group that it was joining.
- * - `left`: it has none any more of the group that it was leaving.
- * - `stray`: it has blobs of a group that does not name it.
+ * - `filled`: the joining node has finished its backfill.
+ * - `left`: the leaving node has finished its hand-off.
+ * - `stray`: the node has blobs of a partition that does not name it.
  */
 export const moveOutcomes = ['filled', 'left', 'stray'] as const;
 export type MoveOutcome = (typeof moveOutcomes)[number];
@@ -23,7 +23,7 @@ export function movedKey({ nodeId, group }: Omit<MoveReport, 'outcome'>): string
   return `${movedPrefix}${nodeId}/${group}`;
 }
 
-/** Undefined for a row of another kind, or of a later release. */
+/** Returns undefined for another kind of row, or for an outcome that only a later release knows. */
 export function decodeMoveReport({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }) {
   const [, nodeId, group] = /^cluster\/moved\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
   const outcome = moveOutcomes.find((each) => each === Buffer.from(value).toString());

@@ -1,9 +1,9 @@
-// The next step towards a placement in which every group has its copies, in different zones, and every node its share. Whoever leads
-// the cluster takes a step whenever something has changed, and writes what comes out. A step depends on no earlier one, so the next
-// leader goes on where this one was.
+// The placement algorithm. It computes one step towards the target: every partition fully replicated across zones, and
+// every node with its share. The coordinator runs a step after each change and stores the result. Steps are stateless,
+// so a new coordinator resumes where the last one stopped.
 //
-// A step lets nodes join groups, and takes out those that are not needed. Nodes report when they have filled or left a group;
-// `placement-events.ts` says what follows from that.
+// A step adds joining nodes to partitions and removes surplus replicas. `placement-events.ts` applies the nodes'
+// reports of finished backfills and hand-offs.
 
 import type { Placement } from './placement.js';
 import { type Holder, neighboursOf, PlacementDraft } from './placement-draft.js';
@@ -11,7 +11,7 @@ import { canSplit, splitGroups } from './placement-size.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 import { settleGroup, urgencyToReplace } from './settle-partition.js';
 
-/** Answers the same object when there is nothing to do but to wait for nodes. */
+/** Returns the same object if there is nothing to do but wait for the nodes. */
 export function nextPlacement(placement: Placement, aims: PlacementTarget): Placement {
   const copies = possibleReplicas(aims);
   if (copies === 0) return placement;
@@ -28,7 +28,7 @@ export function nextPlacement(placement: Placement, aims: PlacementTarget): Plac
   return canSplit(placement, aims) ? splitGroups(placement) : placement;
 }
 
-/** Begins with the groups that have the fewest copies. Answers whether any copies are being made. */
+/** Assigns backfills to under-replicated partitions, worst first. Returns whether any of them is being backfilled. */
 function addCopies(draft: PlacementDraft, copies: number): boolean {
   const lacking = draft.groups
     .map((_, index) => ({ index, urgencies: draft.replicas(index).map(urgencyToReplace) }))
@@ -47,7 +47,7 @@ function addCopies(draft: PlacementDraft, copies: number): boolean {
   return areMade;
 }
 
-/** Moves copies to zones that have fewer of the same group. */
+/** Moves replicas to zones that have fewer replicas of the same partition. */
 function spreadOverZones(draft: PlacementDraft, copies: number): void {
   const findZones = () => {
     const free = draft.holders.filter((holder) => draft.hasTime(holder) && !draft.isLoaded(holder));
@@ -73,11 +73,11 @@ function spreadOverZones(draft: PlacementDraft, copies: number): void {
   }
 }
 
-/** Moves groups from the fullest nodes to the emptiest, as long as that makes them more even. */
+/** Moves partitions from the fullest nodes to the emptiest while that improves the balance. */
 function evenOut(draft: PlacementDraft, copies: number): void {
   const groups = completeGroups(draft, copies);
-  // Where as many nodes of a zone as a group has copies find nothing to take, fuller ones in that zone find nothing either: not all
-  // of them can be in the group already.
+  // Once `replicationFactor` nodes of a zone have found nothing to take, the fuller nodes in that zone will find
+  // nothing either: the failed nodes cannot all have been replicas of the partition already.
   const failures = new Map<string, number>();
   const failed = new Set<Holder>();
   for (;;) {
@@ -99,11 +99,11 @@ function evenOut(draft: PlacementDraft, copies: number): void {
   }
 }
 
-/** Gives the node a group of the fullest possible other, without bringing copies closer together. */
+/** Gives `taker` a partition from the fullest possible node, without reducing its spread over zones. */
 function takePartition(draft: PlacementDraft, groups: readonly number[], taker: Holder, fullest: number): boolean {
   let best: { readonly index: number; readonly leaver: Holder } | undefined;
   let most = fullnessWithOneMore(taker);
-  // From somewhere else for every node, or the newest nodes would get the same groups.
+  // Each node starts at a different offset, or all new nodes would get the same partitions.
   const start = Math.abs(taker.seed + taker.groups) % groups.length;
   for (let i = 0; i < groups.length && most < fullest; i++) {
     const index = groups[(start + i) % groups.length]!;
@@ -121,7 +121,7 @@ function takePartition(draft: PlacementDraft, groups: readonly number[], taker: 
   return best !== undefined;
 }
 
-/** Groups that have all their copies, and are not changing. */
+/** The partitions that are fully replicated and not moving. */
 function completeGroups(draft: PlacementDraft, copies: number): readonly number[] {
   return [...draft.groups.keys()].filter(
     (index) =>
@@ -134,8 +134,9 @@ function keepsItsPlace(holder: Holder): boolean {
 }
 
 /**
- * Groups by weight, where the last one counts half. A group moves if its new node is then less full than its old one was: by that
- * rule, Webster's for sharing out seats, every node comes as close to its share as whole groups allow.
+ * Partitions per unit of weight, with the last partition counting half. A partition moves if its new node ends up less
+ * full than its old node was. This is Webster's apportionment method, which brings every node as close to its share as
+ * whole partitions allow.
  */
 function fullness({ groups, weight }: Holder): number {
   return (groups - 0.5) / weight;

@@ -1,11 +1,11 @@
-// How much is still to be moved until a placement is what is wanted.
+// Estimates the work that is left until the placement reaches its target.
 
 import { nextPlacement } from './next-placement.js';
 import type { Placement } from './placement.js';
 import { withFilled, withLeft } from './placement-events.js';
 import type { PlacementTarget } from './placement-target.js';
 
-/** The number of copies of groups that nodes have yet to fetch. Plays all steps as if nodes were done with each at once. */
+/** Counts the backfills that are still needed, by running all placement steps as if each move finished immediately. */
 export function countMoves(placement: Placement, aims: PlacementTarget): number {
   let moves = 0;
   let now = placement;

@@ -1,5 +1,6 @@
-// Changes the placement, on the node that looks after the cluster: by what nodes have reported, and towards what is wanted. Every change
-// is one transaction that fails if anything it rests on has changed, so two nodes that both believe it is their turn do no harm.
+// The placement controller, which runs on the coordinator. It applies the nodes' move reports and steps the placement
+// towards its target. Each change is one transaction, conditional on the coordinator's term and on the placement that
+// it was computed from, so two concurrent coordinators do no harm.
 
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -13,27 +14,27 @@ import type { PlacementTarget } from './placement-target.js';
 import { mustBeWhole } from './settle-partition.js';
 import { behindKey, behindPrefix, type Missed, missedAgain } from './stale-marks.js';
 
-/** What a change of the placement rests on. */
+/** The input of one step. */
 export interface PlacementState {
   /** Undefined before the first placement. */
   readonly row: KeyValue | undefined;
   readonly placement: Placement;
   readonly reports: readonly MoveReport[];
   readonly aims: PlacementTarget;
-  /** Nodes that may have blobs from before there was a placement. */
+  /** Nodes that may have pre-existing blobs. */
   readonly holders: readonly string[];
 }
 
 export interface PlacementControllerDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** Undefined while there is nothing to go by, or it is another node's turn. */
+  /** Undefined if the input is incomplete, or this node is not the coordinator. */
   state(): PlacementState | undefined;
-  /** Holds as long as it is this node's turn. */
+  /** A condition that holds while this node is the coordinator. */
   compare(): Compare;
-  /** Awaited before blobs get their first places. Fails while there are nodes that would not keep to them. */
+  /** Awaited before the first placement is written. Fails while some nodes would ignore a placement. */
   beginsPlacing(): Promise<void>;
-  /** Told why a change could not be made, and not again until one could be. It is tried again. */
+  /** Called for the first of a series of failed steps. The controller keeps retrying. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -48,7 +49,7 @@ export class PlacementController {
     this.#deps = deps;
   }
 
-  /** To be called after every change, and now and then. */
+  /** Runs a step unless one is running. Call this after every change; a timer also calls it periodically. */
   look(): void {
     if (this.#isClosed || this.#working !== undefined) return;
     this.#cancel();
@@ -64,7 +65,7 @@ export class PlacementController {
       })
       .then((isChanged) => {
         this.#working = undefined;
-        // The rows that follow from this change are seen a little later.
+        // After a change, the map takes a short time to reflect it.
         if (!this.#isClosed) {
           this.#cancel = this.#deps.clock.after(
             isChanged ? limits.placementStepMilliseconds : limits.placementCheckMilliseconds,
@@ -87,7 +88,7 @@ export class PlacementController {
     if (now === undefined) return false;
     const { row, aims, holders } = now;
     if (row === undefined) await this.#deps.beginsPlacing();
-    // A node that has missed something since it has filled a group fills it once more. The others do not wait for that.
+    // A node that was marked stale after its backfill has to repeat it. The other reports do not wait for that.
     const isDue = ({ nodeId, group, outcome }: MoveReport) => outcome !== 'filled' || !aims.isBehind(nodeId, group);
     const reports = now.reports.filter(isDue).slice(0, limits.moveReportsPerChangeCountMax);
     const reported = after(now, reports);
@@ -105,10 +106,10 @@ export class PlacementController {
       const name = behindKey({ nodeId, group });
       operations.set(name, { kind: 'put', key: textKey(name), value: missedAgain });
     };
-    // Nobody has told a stranger to the group what was deleted.
+    // A node outside the partition has not received its deletes.
     for (const report of reports) if (report.outcome === 'stray' && !isNamed(now.placement, report)) missed(report);
     for (const join of joins) {
-      // Whatever the node has of the group, or reports of it, is from before.
+      // Any data or report that the node has for this partition predates the join.
       operations.set(movedKey(join), deletion(movedKey(join)));
       missed(join);
     }
@@ -116,7 +117,7 @@ export class PlacementController {
     for (const loss of losses) missed(loss);
     for (const nodeId of leftOut(now.placement, placement)) {
       const prefix = `${behindPrefix}${nodeId}/`;
-      // A transaction changes no row twice.
+      // A transaction must not change a row twice.
       for (const name of [...operations.keys()]) if (name.startsWith(prefix)) operations.delete(name);
       operations.set(prefix, { kind: 'delete', range: prefixRange(textKey(prefix)) });
     }
@@ -134,7 +135,7 @@ export class PlacementController {
   }
 }
 
-/** Nodes that no group names any more, such as lost ones that have been replaced. */
+/** The nodes that no partition names any more, such as lost nodes that have been replaced. */
 function leftOut(before: Placement, changed: Placement): Iterable<string> {
   const namesIn = ({ replicas, joining, leaving }: PlacementGroup) => [...replicas, ...joining, ...leaving];
   const missing = new Set(before.groups.flatMap((group, i) => (group === changed.groups[i] ? [] : namesIn(group))));
@@ -154,7 +155,7 @@ function after({ placement }: PlacementState, reports: readonly MoveReport[]): P
   return changed;
 }
 
-/** A node has blobs of a group that does not name it. It has to send them to the group, like one that leaves it. */
+/** Adds a node with stray blobs to the partition as a leaving node, so that it hands them off. */
 function withStray(placement: Placement, index: number, nodeId: string): Placement {
   const group = placement.groups[index];
   if (group === undefined || isNamed(placement, { nodeId, group: index })) return placement;
@@ -169,13 +170,13 @@ function isNamed({ groups }: Placement, { nodeId, group }: Missed): boolean {
 interface Moves {
   readonly placement: Placement;
   readonly joins: readonly Missed[];
-  /** Replicas whose places in a group others have taken. */
+  /** Replicas that were replaced, and are now leaving. */
   readonly losses: readonly Missed[];
-  /** Replicas that must not be behind when others go. */
+  /** Replicas that must not be stale for the partition to shrink safely. */
   readonly whole: readonly Missed[];
 }
 
-/** Puts off the groups that do not fit into one transaction. Each group may change by itself. */
+/** Postpones the partitions whose changes do not fit into one transaction. Partitions change independently. */
 function withFewMoves(before: Placement, wanted: Placement): Moves {
   const joins: Missed[] = [];
   const losses: Missed[] = [];

@@ -1,4 +1,5 @@
-// A placement while it is being changed: who is going to have how many groups, and who gets one next.
+// A mutable placement for one step of the algorithm. It tracks each node's load and chooses the next node for a
+// partition.
 
 import { majority, type PlacementGroup } from './placement.js';
 import type { DataNode, PlacementTarget } from './placement-target.js';
@@ -6,36 +7,36 @@ import { draw, nameSeed } from './rendezvous.js';
 import { urgencyToReplace } from './settle-partition.js';
 
 /**
- * How many times its share a node may get so that copies lie in different zones. Without a limit, the first node of a new zone
- * would be sent a copy of everything.
+ * The multiple of its share that a node may be given to spread replicas over zones. Without this limit, the first node
+ * of a new zone would receive a replica of everything.
  */
 const overloadMax = 2;
 
 export interface Holder extends DataNode {
   readonly seed: number;
-  /** Groups that it has or is filling, without those in which another is about to take its place. */
+  /** The number of partitions that the node has or is backfilling, except those in which it is being replaced. */
   readonly groups: number;
-  /** Groups that it is filling. */
+  /** The number of partitions that the node is backfilling. */
   readonly fills: number;
 }
 
 type Counted = { -readonly [Key in keyof Holder]: Holder[Key] };
 
 export class PlacementDraft {
-  /** In an order that has nothing to do with zones or ages. */
+  /** In a pseudo-random order that is independent of zones and of when nodes joined. */
   readonly holders: readonly Holder[];
   readonly #groups: PlacementGroup[];
   readonly #byName: ReadonlyMap<string, Counted>;
-  /** Who is going to have each group. */
+  /** The replicas of each partition once the current moves have finished. */
   readonly #seats: (readonly Counted[])[];
   readonly #copies: number;
   readonly #aims: PlacementTarget;
-  /** Groups for each unit of weight. */
+  /** Partitions per unit of weight. */
   readonly #share: number;
 
   constructor(groups: readonly PlacementGroup[], copies: number, aims: PlacementTarget) {
     const holders = aims.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), groups: 0, fills: 0 }));
-    // Neither the order in which nodes are given nor their numbering decides anything.
+    // The result must not depend on the input order, or on how the nodes are numbered.
     holders.sort((a, b) => a.seed - b.seed || (a.nodeId < b.nodeId ? -1 : 1));
     this.holders = holders;
     this.#byName = new Map(holders.map((holder) => [holder.nodeId, holder]));
@@ -52,12 +53,12 @@ export class PlacementDraft {
     return this.#groups;
   }
 
-  /** Who has the group when everything is done that has begun. */
+  /** The partition's replicas once the current moves have finished. */
   seats(index: number): readonly Holder[] {
     return this.#seats[index]!;
   }
 
-  /** The nodes of its replicas, where these are known. */
+  /** The partition's current replicas; undefined for a node that is not registered. */
   replicas(index: number): readonly (Holder | undefined)[] {
     return this.#groups[index]!.replicas.map((nodeId) => this.#byName.get(nodeId));
   }
@@ -66,23 +67,23 @@ export class PlacementDraft {
     return this.#groups[index]!.joining.length > 0;
   }
 
-  /** Whether the node has anything to do with the group, if only that it is leaving. */
+  /** Whether the node is a replica of the partition, or is joining or leaving it. */
   isNamed({ nodeId }: Holder, index: number): boolean {
     const { replicas, joining, leaving } = this.#groups[index]!;
     return replicas.includes(nodeId) || joining.includes(nodeId) || leaving.includes(nodeId);
   }
 
-  /** Whether the node can begin to fill one more group. */
+  /** Whether the node can start another backfill. */
   hasTime({ use, fills }: Holder): boolean {
     return use === 'open' && fills < this.#aims.fillsPerNodeMax;
   }
 
-  /** Whether one more group would be too much to ask for the sake of zones. */
+  /** Whether one more partition would exceed `overloadMax`. */
   isLoaded({ groups, weight }: Holder): boolean {
     return groups + 1 > Math.ceil(overloadMax * this.#share * weight);
   }
 
-  /** Whether those of its nodes that are there have everything between them. */
+  /** Whether the replicas that are not lost have all of the partition's data between them. */
   canBeFilled(index: number): boolean {
     const group = this.#groups[index]!;
     const there = group.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
@@ -90,8 +91,8 @@ export class PlacementDraft {
   }
 
   /**
-   * The node that should get the group besides those that stay: best is a node in a zone of its own, then one that has less than
-   * its share, then the one that rendezvous hashing says.
+   * Chooses the node that joins the `staying` replicas. Among nodes that are not overloaded it prefers the least used
+   * zone, then a node below its share, and breaks ties by rendezvous hashing.
    */
   nextFor(index: number, staying: readonly Holder[], among = this.holders): Holder | undefined {
     let best: Holder | undefined;
@@ -111,7 +112,7 @@ export class PlacementDraft {
     return best;
   }
 
-  /** Lets a node begin to fill a group, where it will take the place of another if one is given. */
+  /** Starts a backfill on the node. If `instead` is given, the node will replace it. */
   join(index: number, { nodeId }: Holder, instead?: Holder): void {
     const group = this.#groups[index]!;
     const others = group.replicas.filter((replica) => replica !== instead?.nodeId);
@@ -119,7 +120,7 @@ export class PlacementDraft {
     this.#change(index, { ...group, replicas, joining: [nodeId] });
   }
 
-  /** Gives a node a group that has no blobs yet. */
+  /** Makes the node a replica of an empty partition, without a backfill. */
   add(index: number, { nodeId }: Holder): void {
     const group = this.#groups[index]!;
     this.#change(index, { ...group, replicas: [...group.replicas, nodeId] });
@@ -145,7 +146,7 @@ export class PlacementDraft {
   }
 }
 
-/** How many of the others are in the node's zone. */
+/** How many of `others` are in the node's zone. */
 export function neighboursOf({ zone }: Pick<DataNode, 'zone'>, others: readonly DataNode[]): number {
   if (zone === '') return 0;
   let count = 0;

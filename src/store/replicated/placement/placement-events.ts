@@ -1,17 +1,19 @@
-// What follows for a placement when something has happened. Reports about groups that have changed since change nothing.
+// The first placement, and the transitions that move reports cause. An outdated report changes nothing.
 
 import type { Placement, PlacementGroup } from './placement.js';
 import { PlacementDraft } from './placement-draft.js';
 import { wantedBits } from './placement-size.js';
 import type { PlacementTarget } from './placement-target.js';
 
-/** Nodes that are looked at for a place in the first placement, of which a very large cluster has many to give. */
+/**
+ * Bounds the nodes that are considered for each replica of the first placement, which keeps very large clusters fast.
+ */
 const candidatesMax = 16;
 
 /**
- * The first placement of a cluster. `holders` are those of its nodes that may have blobs already. If there are any, each group is with
- * one of them, and the others leave it, which brings together what they have; the steps that follow make copies. One node at least must
- * be open.
+ * `holders` are the nodes that may have pre-existing blobs. If there are any, each partition gets one of them as its
+ * only replica and the others as leaving nodes, which merges their blobs; later steps add replicas. At least one node
+ * must be open.
  */
 export function firstPlacement(aims: PlacementTarget, holders: readonly string[]): Placement {
   const isFresh = holders.length === 0;
@@ -41,8 +43,8 @@ export function firstPlacement(aims: PlacementTarget, holders: readonly string[]
 }
 
 /**
- * A node that was joining has every blob of the group whose write was answered. It becomes a replica; the next step takes out the one
- * whose place it takes. To be written only if the node is not behind in the group at that moment.
+ * Promotes a joining node that has every acknowledged write to a replica. The next step removes the replica that it
+ * replaces. The result may be committed only while the node is not marked stale in the partition.
  */
 export function withFilled(placement: Placement, index: number, nodeId: string): Placement {
   return withGroup(placement, index, ({ replicas, joining, leaving }) =>
@@ -52,7 +54,7 @@ export function withFilled(placement: Placement, index: number, nodeId: string):
   );
 }
 
-/** A node that was leaving a group has no blob of it any more. */
+/** Removes a leaving node that has finished its hand-off. */
 export function withLeft(placement: Placement, index: number, nodeId: string): Placement {
   return withGroup(placement, index, (group) =>
     group.leaving.includes(nodeId)

@@ -1,15 +1,16 @@
-// How many groups there are. Few make nodes uneven, and their moves long; many make a placement large.
+// Chooses the number of partitions. Too few make the balance coarse and each move slow; too many make the placement
+// large.
 
 import type { Placement } from './placement.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 
-/** A node has at least this many groups on average, as long as there may be more. So one group is a small part of what it has. */
+/** The minimum average number of partitions per node, until `bitsMax` is reached. */
 const groupsPerNodeMin = 32;
-/** For each group that it gets, a node that joins asks all others several times. In a small cluster that should take seconds. */
+/** Each backfill queries the other nodes several times, and joining a small cluster should take only seconds. */
 const bitsMin = 6;
 const bitsMax = 16;
 
-/** The `bits` of a placement for so many nodes. */
+/** The `bits` that suit the number of nodes. */
 export function wantedBits(aims: Pick<PlacementTarget, 'nodes' | 'copies' | 'bits'>): number {
   if (aims.bits !== undefined) return aims.bits;
   const groups = (aims.nodes.length * groupsPerNodeMin) / Math.max(1, possibleReplicas(aims));
@@ -17,7 +18,8 @@ export function wantedBits(aims: Pick<PlacementTarget, 'nodes' | 'copies' | 'bit
 }
 
 /**
- * Whether there are too few groups, and nothing is known of single ones that would be wrong of their halves: each gets another number.
+ * Whether more partitions are wanted, and none is moving or stale. A split renumbers the partitions, which would
+ * invalidate stale marks and move reports.
  */
 export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): boolean {
   return (
@@ -29,7 +31,7 @@ export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): bo
   );
 }
 
-/** Cuts every group into two, which stay where it was. */
+/** Splits every partition into two halves on the same nodes. */
 export function splitGroups({ bits, groups }: Placement): Placement {
   return { bits: bits + 1, groups: groups.flatMap((group) => [group, group]) };
 }

@@ -1,37 +1,39 @@
-// What a placement should come to: which nodes there are for blobs, and how many copies are wanted.
+// The input of the placement algorithm: the available nodes and the replication factor.
 
 import type { Placement } from './placement.js';
 
 export interface DataNode {
   readonly nodeId: string;
-  /** Copies of a blob lie in different zones, as far as there are any. A node with an empty zone stands for itself. */
+  /** Replicas are placed in different zones where possible. A node with an empty zone counts as a zone of its own. */
   readonly zone: string;
-  /** Above 0: how much the node can hold, in any unit. Not how much is free: whenever a weight changes, blobs move. */
+  /**
+   * The node's capacity in any unit; positive. It is not the free space, because every change of a weight moves blobs.
+   */
   readonly weight: number;
   /**
-   * - `open`: gets its share.
-   * - `kept`: keeps what it has, and gets nothing new. It is away for a moment, or in maintenance.
-   * - `draining`: gives everything to others, as far as they can take it without a blob having fewer replicas.
-   * - `excluded`: has no data role, so it gives everything to others and does not count as a place for replicas.
-   * - `lost`: has been away for so long that others take its place. Where there are no others, it is still expected back.
+   * - `open`: receives its share.
+   * - `kept`: keeps its partitions and receives no more. It is briefly offline, or in maintenance.
+   * - `draining`: hands off its partitions, as far as that does not reduce their replica count.
+   * - `excluded`: has no data role. It hands off everything, and does not count towards the possible replicas.
+   * - `lost`: has been offline for so long that it is replaced. If there is no replacement, it is still expected back.
    */
   readonly use: 'open' | 'kept' | 'draining' | 'excluded' | 'lost';
 }
 
 export interface PlacementTarget {
-  /** A node that is not among them never comes back. */
+  /** A node that is missing from this list is permanently gone. */
   readonly nodes: readonly DataNode[];
-  /** How many copies of each blob are wanted, if there are as many nodes. */
+  /** The effective factor is lower if there are fewer nodes. */
   readonly copies: number;
-  /** Whether the node may lack blobs of the group. */
+  /** Whether the node may have missed writes in the partition. */
   isBehind(nodeId: string, group: number): boolean;
-  /** The `bits` of the placement; by default as many as the nodes ask for. */
+  /** Overrides the `bits` of the placement, which otherwise follow from the number of nodes. */
   readonly bits?: number | undefined;
-  /** How many groups a node fills at once. */
+  /** The maximum number of backfills that are assigned to a node at one time. */
   readonly fillsPerNodeMax: number;
 }
 
-/** Whether a partition has fewer replicas than it could have, not counting lost ones. Its joining node then repairs it. */
+/** Whether any partition is under-replicated, not counting lost replicas. A backfill is then a repair. */
 export function needsRepair({ groups }: Placement, aims: Pick<PlacementTarget, 'nodes' | 'copies'>): boolean {
   const nodes = aims.nodes.filter(({ use }) => use !== 'lost');
   const alive = new Set(nodes.map(({ nodeId }) => nodeId));
@@ -39,7 +41,7 @@ export function needsRepair({ groups }: Placement, aims: Pick<PlacementTarget, '
   return groups.some(({ replicas }) => replicas.filter((nodeId) => alive.has(nodeId)).length < copies);
 }
 
-/** How many copies there can be. A draining node counts, so that a drain never lowers the number. */
+/** The effective replication factor. A draining node counts, so that a drain never lowers it. */
 export function possibleReplicas({ nodes, copies }: Pick<PlacementTarget, 'nodes' | 'copies'>): number {
   return Math.min(copies, nodes.filter(({ use }) => use !== 'excluded').length);
 }

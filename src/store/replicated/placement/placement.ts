@@ -1,9 +1,9 @@
-// Where copies lie. Blobs are in groups by the first bits of their hashes, and each group names the nodes that keep its blobs. So a
-// group is a range of hashes in the order in which stores list them.
+// The placement maps blobs to nodes. Blobs are partitioned by the leading bits of their hashes, so a partition is a
+// contiguous range in listing order, and each partition names its replicas.
 //
-// A group changes one node at a time. The node that comes is `joining` first: it gets every write, and fetches what there is.
-// Then it takes the place of another, which is `leaving` until it has made sure that nothing was left with it alone. So at every
-// moment each blob whose write was answered is found among the nodes that its group names.
+// A partition changes one node at a time. The new node is first `joining`: it receives every write and backfills the
+// rest. It then replaces a replica, which is `leaving` until it has handed off any blob that only it has. So every
+// acknowledged blob is always on a node that its partition names.
 
 import { type BlobHash, hashesEqual, hashLength, toHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -11,26 +11,26 @@ import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 
 export interface PlacementGroup {
-  /** Names of nodes. A write counts when a majority of these has it. */
+  /** Node ids. A write quorum is a majority of these. */
   readonly replicas: readonly string[];
   readonly joining: readonly string[];
   readonly leaving: readonly string[];
 }
 
 export interface Placement {
-  /** There are 2 to the power of this many groups; at most 16. */
+  /** There are 2^bits partitions. At most 16. */
   readonly bits: number;
   readonly groups: readonly PlacementGroup[];
 }
 
 export const placementKey = 'cluster/placement';
 
-/** The index of the group that a blob belongs to. */
+/** The index of the blob's partition. */
 export function partitionOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): number {
   return ((hash[0]! << 8) | hash[1]!) >> (16 - bits);
 }
 
-/** The last hash that sorts before all of a group's; undefined for the first group. */
+/** The last hash before the partition's range; undefined for the first partition. */
 export function lastBefore({ bits }: Pick<Placement, 'bits'>, group: number): BlobHash | undefined {
   if (group === 0) return undefined;
   const hash = new Uint8Array(hashLength).fill(0xff);
@@ -40,19 +40,19 @@ export function lastBefore({ bits }: Pick<Placement, 'bits'>, group: number): Bl
   return toHash(hash);
 }
 
-/** The last hash of the group in which those behind `hash` begin; undefined for the last group. */
+/** The last hash of the partition that contains the successor of `hash`; undefined if that is the last partition. */
 export function endBehind(placement: Pick<Placement, 'bits'>, hash: BlobHash | undefined): BlobHash | undefined {
   let next = hash === undefined ? 1 : partitionOf(placement, hash) + 1;
   if (hash !== undefined && hashesEqual(hash, lastBefore(placement, next)!)) next++;
   return next < 2 ** placement.bits ? lastBefore(placement, next) : undefined;
 }
 
-/** How many copies of a blob must be durable before its write is answered. */
+/** The size of a quorum: how many replicas must have a blob durably before its write is acknowledged. */
 export function majority({ replicas }: Pick<PlacementGroup, 'replicas'>): number {
   return Math.floor(replicas.length / 2) + 1;
 }
 
-/** The same for a writer who wants more. `failed_precondition` when the group has fewer replicas. */
+/** The quorum for a writer that may ask for more than a majority. `failed_precondition` if there are fewer replicas. */
 export function copiesNeeded(
   group: Pick<PlacementGroup, 'replicas'>,
   wanted: { readonly copiesMin?: number | undefined },
@@ -61,7 +61,7 @@ export function copiesNeeded(
   return Math.max(majority(group), wanted.copiesMin ?? 0);
 }
 
-/** Names are written once, and so is each distinct group: neighbours often have the same nodes. */
+/** Dictionary-encodes the node ids and the distinct partitions, since many partitions have the same nodes. */
 export function encodePlacement({ bits, groups }: Placement): Uint8Array {
   const nodes = new Map<string, number>();
   const kinds = new Map<string, number>();
@@ -78,7 +78,7 @@ export function encodePlacement({ bits, groups }: Placement): Uint8Array {
   return encodeJsonRow({ ...row, groups: groupKinds });
 }
 
-/** `corrupt` for bytes that `encodePlacement` did not make. */
+/** Throws `corrupt` for an invalid row. */
 export function decodePlacement(value: Uint8Array): Placement {
   const row = decodeJsonRow(value) as {
     readonly version: number;
@@ -89,7 +89,7 @@ export function decodePlacement(value: Uint8Array): Placement {
     readonly groups: readonly number[];
   };
   if (row.version !== 1 || row.groups.length !== 2 ** row.bits) {
-    throw new CairnError('corrupt', 'the placement of copies cannot be read');
+    throw new CairnError('corrupt', 'cannot decode the placement of replicas');
   }
   const named = (numbers: readonly number[]) => numbers.map((number) => row.nodes[number]!);
   const kinds = row.kinds.map(([replicas, joining, leaving]) => ({

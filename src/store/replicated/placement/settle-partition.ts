@@ -1,5 +1,5 @@
-// Takes out of a group which nodes are not, or no longer, its own. It rests on this rule, which every change of a placement keeps: each
-// blob whose write was answered is with a majority of the group's replicas.
+// Removes surplus and unusable nodes from a partition. Like every placement change, it preserves this invariant: each
+// acknowledged blob is on a majority of the partition's replicas.
 
 import type { PlacementGroup } from './placement.js';
 import type { DataNode } from './placement-target.js';
@@ -11,7 +11,7 @@ export interface GroupAims {
   isBehind(nodeId: string): boolean;
 }
 
-/** Replicas that are to go stand last. Answers the same object when nothing changes. */
+/** Sorts the replicas so that those to be replaced come last. Returns the same object if nothing changes. */
 export function settleGroup(group: PlacementGroup, aims: GroupAims): PlacementGroup {
   const { nodes, copies } = aims;
   const rank = (nodeId: string) => urgencyToReplace(nodes.get(nodeId));
@@ -28,7 +28,7 @@ export function settleGroup(group: PlacementGroup, aims: GroupAims): PlacementGr
   return isSame(settled, group) ? group : settled;
 }
 
-/** 0 for a node that keeps its place. */
+/** 0 for a node that remains a replica. */
 export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): number {
   if (node === undefined) return 3;
   return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
@@ -42,8 +42,8 @@ function countThatStays(replicas: readonly string[], wanted: number, { isBehind 
 }
 
 /**
- * Whether so many replicas can become fewer only if those that stay miss nothing. Of an even number one can go in any case: a majority
- * without it is a majority of the others.
+ * Whether shrinking from `count` to `left` replicas requires that none of the remaining ones is stale. An even count
+ * can always shrink by one: a majority minus that node is still a majority of the rest.
  */
 export function mustBeWhole(count: number, left: number): boolean {
   return left < count && !(count % 2 === 0 && left === count - 1);

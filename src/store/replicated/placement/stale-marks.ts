@@ -1,9 +1,9 @@
-// Which nodes may lack blobs of which groups, or hold some that were deleted: those that missed a write or a deletion. A row is there
-// before the write is answered, and until the node has filled the group. Rows are counted by groups, not by blobs, so they stay few
-// however long a node is away.
+// Stale marks record which nodes have missed a write or a delete in which partitions. A mark is a metadata row. It is
+// written before the operation is acknowledged, and removed when the node has backfilled the partition. Marks are per
+// partition, not per blob, so their number is bounded however long a node is offline.
 //
-// While a node fills a group, the row holds a name made for that fill. Whoever misses the node then writes the row anew, so the node
-// sees at the end that it has to begin again.
+// A backfill writes its own id into the mark. A writer that misses the node meanwhile resets the mark, so the
+// backfill's final compare-and-swap fails and the backfill starts again.
 
 import { Batcher } from '../../../base/async/batcher.js';
 import { untilTrue } from '../../../base/async/until-true.js';
@@ -30,7 +30,7 @@ export interface StaleMarksDeps {
 
 export const behindPrefix = 'cluster/behind/';
 
-/** The value of a row that no fill knows of. */
+/** The value of a mark that no backfill has claimed. */
 export const missedAgain: Uint8Array = new Uint8Array(0);
 
 export class StaleMarks {
@@ -53,8 +53,8 @@ export class StaleMarks {
   }
 
   /**
-   * Resolves when it is durable that these nodes are behind. `missed` tells which they are by the placement of the moment, and is
-   * called again when that has changed.
+   * Resolves when the marks are durable. `missed` lists the replicas by the current placement, and is called again if
+   * the placement changes.
    */
   async note(missed: () => readonly Missed[]): Promise<void> {
     if (missed().length > 0) await this.#batcher.add(missed);
@@ -65,11 +65,11 @@ export class StaleMarks {
       const { placementRevision } = this.#map;
       const keys = [...new Set(waiting.flatMap((missed) => missed().map(behindKey)))].map(textKey);
       isDone = true;
-      // One compare is for the placement.
+      // One compare is reserved for the placement.
       const countMax = limits.kvOperationsCountMax - 1;
       for (let at = 0; at < keys.length && isDone; at += countMax) {
         const write = () => this.#write(keys.slice(at, at + countMax), placementRevision);
-        // The node that is missed may have led the group that keeps the metadata.
+        // Retry once: the unresponsive replica may also have been the metadata's leader.
         isDone = await write().catch((error: unknown) => {
           if (!isSilence(error)) throw error;
           return write();
@@ -82,33 +82,35 @@ export class StaleMarks {
     }
   }
 
-  /** Returns false when the placement is another by now. */
+  /** Returns false if the placement has changed. */
   async #write(keys: readonly Uint8Array[], placementRevision: number): Promise<boolean> {
     const isPlaced: Compare = { key: textKey(placementKey), target: 'revision', is: '=', value: placementRevision };
     const isNoted = (key: Uint8Array): Compare => ({ key, target: 'value', is: '=', value: missedAgain });
-    // Mostly they are noted already, and nothing is written.
+    // Usually the marks exist already, and nothing has to be written.
     const found = await this.#kv.txn({ compares: [isPlaced, ...keys.map(isNoted)], success: [] });
     if (found.succeeded) return true;
     const success = keys.map((key) => ({ kind: 'put', key, value: missedAgain }) as const);
     return (await this.#kv.txn({ compares: [isPlaced], success })).succeeded;
   }
 
-  /** The revision since which the node is stale; undefined if it is not. As the metadata has it now, whatever this node has heard of. */
+  /**
+   * The revision since which the replica is stale; undefined if it is current. Reads the metadata, not the local map.
+   */
   async staleSince(missed: Missed): Promise<number | undefined> {
     const range = { start: textKey(behindKey(missed)) };
     const [found] = (await this.#kv.txn({ success: [{ kind: 'range', range }] })).results;
     return found?.kind === 'range' ? found.items[0]?.createRevision : undefined;
   }
 
-  /** To be called when a fill begins, with a name of its own. */
+  /** Claims the mark for a backfill with a unique id. */
   async fillBegins(missed: Missed, fillName: string): Promise<void> {
     const key = textKey(behindKey(missed));
     await this.#kv.txn({ success: [{ kind: 'put', key, value: textKey(fillName) }] });
   }
 
   /**
-   * Returns undefined when the node has missed something since `fillBegins`. Otherwise it is no longer behind, and reports that at once if
-   * it was joining: from the revision on that is returned.
+   * Removes the mark and, for a joining node, reports the backfill in the same transaction. Returns its revision, or
+   * undefined if the node was marked stale again since `beginBackfill`.
    */
   async fillEnds(missed: Missed, fillName: string, isJoining: boolean): Promise<number | undefined> {
     const key = textKey(behindKey(missed));
@@ -125,13 +127,13 @@ export function behindKey({ nodeId, group }: Missed): string {
   return `${behindPrefix}${nodeId}/${group}`;
 }
 
-/** Undefined for a key of another kind. */
+/** Returns undefined for another kind of key. */
 export function missedOfKey(key: Uint8Array): Missed | undefined {
   const [, nodeId, group] = /^cluster\/behind\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
   return nodeId === undefined ? undefined : { nodeId, group: Number(group) };
 }
 
-/** How many groups lack copies, counted for each node that has yet to get them. Nodes that leave a group need none. */
+/** Counts the stale marks of replicas and joining nodes. Leaving nodes need no backfill, and are not counted. */
 export function countStale(rows: Pick<FollowedRows, 'get' | 'under'>): number {
   const row = rows.get(placementKey);
   const groups = row === undefined ? [] : decodePlacement(row.value).groups;

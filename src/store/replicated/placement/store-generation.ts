@@ -1,10 +1,11 @@
-// Notices that a node's store has gone back in time: a restored VM snapshot, an old copy of the data directory, or a clone that has run
-// in its place. The store has a counter, and the metadata remembers its highest value. The node increments it at its start, at its stop,
-// and every `generationMilliseconds` while the store changes; first on its disk, then in the metadata. A store whose counter is lower
-// than the remembered one has gone back, and loses its place as a replica until it is backfilled (`lost-store.ts`).
+// Detects that a node's store was rolled back: by a restored VM snapshot, an old copy of the data directory, or a clone
+// that ran in its place. The store has a generation counter, and the metadata records its highest value. The node
+// increments it at startup, at shutdown, and every `generationMilliseconds` while the store changes: first on disk,
+// then in the metadata. A store with a lower generation than the recorded one stops being a replica until it is
+// backfilled (`lost-store.ts`).
 //
-// A copy that was taken within the last interval before a crash has the right counter. It cannot be told from the store after that
-// crash, so a node that did not stop cleanly compares all its partitions with the other replicas.
+// A copy taken in the last interval before a crash has the right generation, and is indistinguishable from the crashed
+// store. So after an unclean shutdown a node compares all its partitions with the other replicas.
 
 import { type Clock, sleep } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
@@ -16,15 +17,15 @@ import { demoteStore } from './lost-store.js';
 export interface GenerationRecord {
   readonly clusterId: string;
   readonly generation: number;
-  /** The node stopped cleanly, and had no comparison left to do. */
+  /** The node shut down cleanly, with no comparison outstanding. */
   readonly isClean: boolean;
-  /** The store has been a replica in this cluster, so it has no blobs from before it joined. */
+  /** The store has been a replica in this cluster, so it has no pre-existing blobs. */
   readonly isReplica: boolean;
 }
 
-/** In the data directory. One call at a time. */
+/** A file in the data directory. Calls must not overlap. */
 export interface GenerationFile {
-  /** Undefined if there is none, or it is damaged. */
+  /** Undefined if the file is missing or damaged. */
   read(): Promise<GenerationRecord | undefined>;
   write(record: GenerationRecord): Promise<void>;
 }
@@ -37,7 +38,7 @@ export interface StoreGenerationDeps {
   readonly nodeId: string;
   readonly storeId: string;
   onRolledBack(generations: { readonly found: number; readonly expected: number }): void;
-  /** Told why the counter could not be incremented, and not again until it could be. */
+  /** Called for the first of a series of failures to increment the generation. */
   onFailed(error: unknown): void;
 }
 
@@ -48,11 +49,11 @@ export interface WatchedStore {
   isReplica(): boolean;
 }
 
-/** Not under `cluster/`, where every change makes all nodes read the placement's rows again. */
+/** Not under `cluster/`, where every change makes all nodes decode the map again. */
 const prefix = 'retain/generations/';
 
 export class StoreGeneration {
-  /** Whether the store may lack recent changes without its counter showing it. */
+  /** Whether the store may lack recent changes although its generation is current. */
   readonly needsComparison: boolean;
   readonly #deps: StoreGenerationDeps;
   readonly #key: Uint8Array;
@@ -69,11 +70,14 @@ export class StoreGeneration {
     this.#key = textKey(prefix + deps.nodeId);
     this.#generation = found?.generation ?? 0;
     this.#isReplica = found?.isReplica ?? false;
-    // A higher counter means that the metadata has gone back, and with it the rows that mark replicas as stale.
+    // A higher generation means that the metadata was rolled back, and may have lost stale marks.
     this.needsComparison = found !== undefined && (!found.isClean || found.generation > remembered);
   }
 
-  /** To be called after `recordStoreId`, and before others can ask the node for blobs. Fails as the metadata does, but not on a full disk. */
+  /**
+   * Call this after `recordStoreId`, and before the node serves blobs to its peers. Fails on metadata errors, but not
+   * on a full disk.
+   */
   static async open(deps: StoreGenerationDeps): Promise<StoreGeneration> {
     const [record, row] = await Promise.all([deps.file.read(), deps.kv.get(textKey(prefix + deps.nodeId))]);
     const found = record?.clusterId === deps.clusterId ? record : undefined;
@@ -88,12 +92,12 @@ export class StoreGeneration {
     return this.#isReplica;
   }
 
-  /** To be called when the node has registered, which a clone of a running node cannot. */
+  /** Call this once the node has registered, which a clone of a running node cannot do. */
   start(store: WatchedStore): void {
     this.#running = this.#run(store);
   }
 
-  /** To be called when the store changes no more. Without the metadata it gives up soon. Never rejects. */
+  /** Call this after the last change to the store. Times out quickly if the metadata is unreachable. Never rejects. */
   async close(isClean: boolean): Promise<void> {
     if (this.#running === undefined) return;
     this.#stopping.abort();
@@ -125,7 +129,7 @@ export class StoreGeneration {
     if ((await this.#check(row)) || hasChanged) await this.#increment(row, isClean);
   }
 
-  /** Returns whether the store had gone back. */
+  /** Returns whether the store was rolled back. */
   async #check(row: KeyValue | undefined): Promise<boolean> {
     const { kv, nodeId, storeId, onRolledBack } = this.#deps;
     const expected = rememberedIn(row, storeId);
@@ -159,7 +163,7 @@ export class StoreGeneration {
   }
 }
 
-/** 0 if the row is about another store, which `recordStoreId` has dealt with. */
+/** Returns 0 if the row belongs to another store, a case that `recordStoreId` has handled. */
 function rememberedIn(row: KeyValue | undefined, storeId: string): number {
   if (row === undefined) return 0;
   const { store, generation } = decodeJsonRow(row.value) as { readonly store: string; readonly generation: number };

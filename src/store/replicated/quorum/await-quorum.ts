@@ -1,5 +1,4 @@
-// Makes several copies of something at once, or asks several nodes, and waits until enough of them have answered; then for the others a
-// while longer.
+// Calls several nodes concurrently and waits for a quorum, and then gives the stragglers a grace period.
 
 import { setMaxListeners } from 'node:events';
 import { type Clock, nextTurn } from '../../../base/clock.js';
@@ -9,22 +8,26 @@ import { tooSlow } from '../peers/node-stores.js';
 
 export interface CopyAttempt<T> {
   readonly nodeId: string;
-  /** Must settle soon after the signal is raised. */
+  /** Must settle promptly when the signal aborts. */
   run(signal: AbortSignal): Promise<T>;
 }
 
-/** By the names of the nodes. */
+/** Results and errors by node id. */
 export interface Copies<T> {
   readonly done: ReadonlyMap<string, T>;
   readonly failed: ReadonlyMap<string, unknown>;
 }
 
-/** `over` ends the attempts that are left at once: they would change nothing. */
+/**
+ * - `open`: the outcome is undecided, so keep waiting.
+ * - `enough`: there is a quorum, so the grace period starts.
+ * - `over`: the remaining calls cannot change the outcome, and are canceled immediately.
+ */
 export type Verdict = 'enough' | 'over' | 'open';
 
-const notNeeded = new CairnError('canceled', 'the other nodes have decided');
+const notNeeded = new CairnError('canceled', 'canceled because the other replicas have decided the outcome');
 
-/** `judge` is asked at the start, and after each attempt that has ended. Never rejects. */
+/** Calls `judge` at the start, and whenever a call has settled while others are pending. Never rejects. */
 export async function gatherCopies<T>(
   attempts: readonly CopyAttempt<T>[],
   judge: (copies: Copies<T>) => Verdict,
@@ -46,10 +49,10 @@ export async function gatherCopies<T>(
     const verdict = judge({ done, failed });
     if (verdict === 'over') stopping.abort(notNeeded);
     if (verdict !== 'enough' || cancel !== undefined) return;
-    // Whoever is slow without being broken gets as much time again as the others took.
+    // The grace period is as long as the quorum took, within limits.
     const { least, most } = limits.replicaTimeoutMilliseconds;
     const patience = Math.min(Math.max(clock.monotonic() - began, least), most);
-    // If this process was busy, the answers that have come meanwhile are read first.
+    // Wait one more event loop turn: if this process was busy, responses may have arrived meanwhile.
     cancel = clock.after(patience, () => nextTurn(() => stopping.abort(tooSlow)));
   };
   look();
@@ -68,7 +71,7 @@ export async function gatherCopies<T>(
   return { done, failed };
 }
 
-/** What so many verdicts come to. */
+/** Combines the verdicts of a batch: `open` if any is open, else `enough` if any is enough, else `over`. */
 export function verdictOnAll(count: number, verdictAt: (index: number) => Verdict): Verdict {
   let all: Verdict = 'over';
   for (let index = 0; index < count; index++) {

@@ -1,17 +1,17 @@
-// Of blobs that come to a node together, some may have to wait there, since they have moved, or are being deleted. The node puts these
-// off, so that nobody waits for them who has sent others, and their sender brings them by themselves.
+// A replica cannot write a blob immediately if the blob has moved or is being deleted. It defers such blobs so that the
+// rest of their batch, which may come from other clients, is not delayed. The sender retries them in a separate call.
 
 import type { NamedBlob, WriteResult } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 
-const putOff = new CairnError('conflict', 'this blob has moved, or is being deleted: it has to come by itself');
+const putOff = new CairnError('conflict', 'this blob has moved or is being deleted: send it separately');
 
-/** Nodes of release 0.1.0 put off all of the blobs. */
+/** Nodes of release 0.1.0 defer the whole batch. */
 export function isPutOff(answer: WriteResult | CairnError): boolean {
   return answer instanceof CairnError && answer.code === putOff.code;
 }
 
-/** Writes those of the blobs whose indexes are `admitted`, and puts off the others. */
+/** Writes the blobs at the `admitted` indexes, and defers the others. */
 export async function writeAdmitted(
   blobs: readonly NamedBlob[],
   admitted: readonly number[],

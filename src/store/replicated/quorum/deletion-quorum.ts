@@ -1,5 +1,5 @@
-// Which nodes a deletion needs: a majority of the blob's replicas, as a write does, and every node that still brings blobs from before it
-// joined the others. That one would take the blob for something that they have yet to get, and bring it back.
+// The delete quorum: a majority of the blob's replicas, plus every node that still has pre-existing blobs. If such a
+// node missed the delete, it would treat its copy as not yet replicated, and resurrect the blob.
 
 import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -18,7 +18,7 @@ export function canDelete(
   return group.replicas.filter(takesPart).length >= majority(group) && withOldBlobs.every(takesPart);
 }
 
-/** Says why the blob cannot be deleted with these nodes alone. */
+/** Explains why these nodes are not a delete quorum for the blob. */
 export function refusalToDelete(
   { placement, withOldBlobs }: Quorum,
   blob: BlobHash,
@@ -30,6 +30,6 @@ export function refusalToDelete(
   const missing = withOldBlobs.filter((nodeId) => !takesPart(nodeId)).join(', ');
   return new CairnError(
     'unavailable',
-    `${missing} cannot be reached, and still brings blobs from before it joined: nothing is deleted until it is back, or replaced`,
+    `${missing} is unreachable and still has blobs from before it joined: deletes are refused until it returns or is replaced`,
   );
 }

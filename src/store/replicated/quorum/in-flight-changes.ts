@@ -1,11 +1,11 @@
-// Writes and deletions that are under way, each with the blobs that it changes, so that others can wait for those that concern them.
+// Tracks writes and deletes in flight by blob, so that other work can wait for the changes that affect it.
 
 import type { BlobHash } from '../../../base/digest.js';
 
 export class ChangesUnderWay {
   readonly #changes = new Set<{ readonly blobs: readonly BlobHash[]; readonly ended: Promise<unknown> }>();
 
-  /** Settles as the work does. */
+  /** Settles with the outcome of `work`. */
   async add<T>(blobs: readonly BlobHash[], work: Promise<T>): Promise<T> {
     const change = { blobs, ended: work };
     this.#changes.add(change);
@@ -16,12 +16,12 @@ export class ChangesUnderWay {
     }
   }
 
-  /** What is being changed at this moment. */
+  /** The blobs that are being changed now. */
   get blobs(): BlobHash[] {
     return [...this.#changes].flatMap(({ blobs }) => blobs);
   }
 
-  /** Resolves when the changes of such blobs have ended that are under way now. */
+  /** Waits for the changes now in flight that affect a matching blob. */
   async settled(isMeant: (blob: BlobHash) => boolean): Promise<void> {
     const meant = [...this.#changes].filter(({ blobs }) => blobs.some(isMeant));
     await Promise.allSettled(meant.map(({ ended }) => ended));

@@ -1,4 +1,4 @@
-// Before anybody is told that a blob is stored, whoever has missed it is noted as behind.
+// Before a write is acknowledged, every replica that missed it is marked stale.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
@@ -13,12 +13,13 @@ export interface NoteMissedDeps {
 
 export interface Written {
   readonly hash: BlobHash;
-  /** The nodes that have it. */
+  /** The nodes that have the blob. */
   readonly done: { has(nodeId: string): boolean };
 }
 
 /**
- * Answers which of these may be said to be stored. Those may not that other nodes keep by now, most of which have yet to get them.
+ * Returns for each write whether it may be acknowledged. It may not if the placement has changed so that a majority of
+ * the new replicas lacks the blob.
  */
 export async function noteMissed({ map, behind }: NoteMissedDeps, written: readonly Written[]): Promise<boolean[]> {
   let areOnMost: boolean[] = [];

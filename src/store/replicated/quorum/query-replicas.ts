@@ -1,4 +1,4 @@
-// Asks several nodes about many blobs, or notes, each node once for all that concern it.
+// Scatter-gather query about many blobs or key records, with one request per node.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -16,18 +16,18 @@ export interface AskAboutDeps<Store = BlobStore> {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
 }
 
-/** What the nodes that were asked about one blob have answered. */
+/** The responses about one blob. */
 export interface Answers<T> {
   readonly given: T[];
-  /** Names of the nodes that have answered, in the order of `given`. */
+  /** The ids of the nodes that responded, in the order of `values`. */
   readonly givers: string[];
-  /** Names of the nodes that have not answered. */
+  /** The ids of the queried nodes that have not responded. */
   readonly silent: Set<string>;
 }
 
 /**
- * Asks each node one question about all blobs that `nodesOf` names it for, by their groups. `judge` says of each blob whether the answers
- * so far are enough. Once they are for all blobs, a node that hangs is waited for no longer than a slow one deserves.
+ * Queries each blob on the nodes that `nodesOf` returns for its partition. `judge` gives the verdict for one blob. Once
+ * no blob is `open`, the remaining nodes get at most a grace period.
  */
 export async function askAbout<T, Store = BlobStore>(
   { map, nodes, clock }: AskAboutDeps<Store>,

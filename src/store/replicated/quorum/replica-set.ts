@@ -1,4 +1,4 @@
-// Which nodes may have a blob, or a note, which are to get it, and which have missed that.
+// Chooses the nodes for reading and writing a partition, and finds those that missed a change.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { NodeStores } from '../peers/node-stores.js';
@@ -17,7 +17,7 @@ export interface GroupNodesDeps extends ChooseNodesDeps {
   readonly nodes: NodeStores;
 }
 
-/** The group of a blob, and its index in the placement. */
+/** The blob's partition and its index. */
 export function groupAt(
   { placement }: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,
@@ -26,7 +26,7 @@ export function groupAt(
   return { index, group: placement.groups[index]! };
 }
 
-/** All nodes that may have blobs of the group, those first that are near and miss nothing. */
+/** All nodes that may have blobs of the partition, best first: online, not backed off, current, and near. */
 export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): string[] {
   const { replicas, joining, leaving } = map.placement.groups[index]!;
   const cost = (nodeId: string) =>
@@ -47,8 +47,8 @@ export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 
 export type HidingPlaces = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
 
 /**
- * Whether these nodes alone may have what was stored in the group. One that leaves it has nothing that others lack if it is behind, unless
- * it brought that along.
+ * Whether an acknowledged write could exist only on these nodes. A stale leaving node does not count, because it has
+ * nothing that the others lack, unless it has pre-existing blobs.
  */
 export function canHide(map: HidingPlaces, index: number, nodeIds: readonly string[]): boolean {
   const { replicas, leaving } = map.placement.groups[index]!;
@@ -59,19 +59,19 @@ export function canHide(map: HidingPlaces, index: number, nodeIds: readonly stri
   return holders.length >= majority({ replicas });
 }
 
-/** Nodes that may have blobs of a group, in the order in which they are asked. */
+/** The nodes that may have blobs of a partition, in three rounds of queries. */
 export interface ReadingOrder {
-  /** One at most. */
+  /** At most one node. */
   readonly nearest: readonly string[];
   readonly others: readonly string[];
-  /** Those that are believed not to answer. They are asked only if the others cannot tell. */
+  /** Offline or backed-off nodes, which are queried only if the other responses are inconclusive. */
   readonly away: readonly string[];
 }
 
 export function readingOrderOf(deps: ChooseNodesDeps, index: number): ReadingOrder {
   const { map } = deps;
   const { leaving } = map.placement.groups[index]!;
-  // What a node has brought along may be nowhere else.
+  // Pre-existing blobs may exist nowhere else.
   const isSpared = (nodeId: string) =>
     isAway(deps, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
   const readers = readersOf(deps, index);
@@ -83,12 +83,12 @@ function isAway({ map, nodes }: ChooseNodesDeps, nodeId: string): boolean {
   return !map.isUp(nodeId) || nodes.isResting(nodeId);
 }
 
-/** The verdict when enough nodes have answered: the silent ones are waited for unless they are believed to be away. */
+/** The verdict once there is a quorum: skips the grace period if all silent nodes are offline or backed off. */
 export function enoughWithout(deps: ChooseNodesDeps, silent: Iterable<string>): Verdict {
   return [...silent].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
 }
 
-/** The nodes that a write of the group goes to. Fails when they are too few. */
+/** The nodes to which a write is sent. Throws if fewer than `needed` replicas accept writes. */
 export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup, needed: number): string[] {
   refuseWhenCutOff(map);
   const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
@@ -98,7 +98,7 @@ export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup
   return replicasAmong(awake) < needed ? able : awake;
 }
 
-/** Has nodes asked again that were left alone by a write that failed without them. Returns whether there are any. */
+/** After a failed write, ends the backoff of the replicas that it skipped. Returns whether there were any. */
 export function wakeSpared(
   { map, nodes }: ChooseNodesDeps,
   { replicas }: PlacementGroup,
@@ -109,7 +109,7 @@ export function wakeSpared(
   return spared.length > 0;
 }
 
-/** Nodes that were to write or delete the blob and have not; also those that have joined its group since this began. */
+/** The nodes that should have applied the write or delete but did not, including those that joined meanwhile. */
 export function missedBy(
   map: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,

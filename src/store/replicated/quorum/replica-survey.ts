@@ -1,6 +1,5 @@
-// What the replicas of a partition say about a blob, as evidence for whether its tombstone still holds. A replica is current if the
-// metadata did not mark it as stale just before it was asked: it then has every acknowledged write, and has applied every acknowledged
-// deletion.
+// Surveys the replicas of a blob to decide whether its tombstone still applies. A replica is current if the metadata
+// had no stale mark for it just before it was queried. It has then applied every acknowledged write and delete.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { NodeStores } from '../peers/node-stores.js';
@@ -14,9 +13,9 @@ export interface ReplicaSurveyDeps {
 
 export interface ReplicaAnswer {
   readonly nodeId: string;
-  /** The revision of the metadata since which it is stale; undefined if it is current. */
+  /** The revision of the metadata since which the replica is stale; undefined if it is current. */
   readonly staleSince: number | undefined;
-  /** A damaged copy counts, although no list shows it. */
+  /** True for a damaged copy too, although listings omit it. */
   readonly hasCopy: boolean;
 }
 
@@ -37,7 +36,7 @@ export function isCurrent({ staleSince }: ReplicaState): boolean {
   return staleSince === undefined;
 }
 
-/** Fails as the node does. */
+/** Rethrows the node's error. */
 export async function askReplica(
   { nodes }: Pick<ReplicaSurveyDeps, 'nodes'>,
   replica: ReplicaState,
@@ -48,17 +47,17 @@ export async function askReplica(
   return { ...replica, hasCopy: handle !== undefined };
 }
 
-/** So many replicas lack a blob that the others are no majority. */
+/** The number of replicas that must lack a blob for the others to be less than a majority. */
 export function lackersMin(group: Pick<PlacementGroup, 'replicas'>): number {
   return group.replicas.length - majority(group) + 1;
 }
 
 /**
- * What the answers mean for a blob whose tombstone has this revision:
- * - `stored`: it was stored again, or the deletion failed;
+ * Interprets the responses for a blob whose tombstone has this revision:
+ * - `stored`: the blob was written again, or the delete failed;
  * - `deleted`: no later write can have been acknowledged;
- * - `probably deleted`: the same, on the word of a current replica alone;
- * - `unknown`: only a replica that has not answered can tell.
+ * - `probably deleted`: the same, but on the evidence of a current replica alone;
+ * - `unknown`: only a replica that has not responded can decide it.
  */
 export function weighTombstone(
   group: Pick<PlacementGroup, 'replicas'>,
@@ -67,9 +66,9 @@ export function weighTombstone(
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
   const lackers = answers.filter(({ hasCopy }) => !hasCopy);
   const currentLackersCount = lackers.filter(isCurrent).length;
-  // A replica that missed the deletion was marked as stale before the tombstone was last written.
+  // A replica that missed the delete was marked stale before the tombstone was last written.
   if (answers.some((answer) => answer.hasCopy && (isCurrent(answer) || answer.staleSince! > revision))) {
-    // A current replica then lacks it only if one of the two has gone back in time unnoticed, or a change was interrupted.
+    // A current replica can then lack the blob only after an undetected rollback or an interrupted change.
     return currentLackersCount >= majority(group) ? 'deleted' : 'stored';
   }
   if (lackers.length >= lackersMin(group)) return 'deleted';

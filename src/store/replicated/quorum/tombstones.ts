@@ -1,11 +1,12 @@
-// The deletions that the cluster remembers, one row of the metadata for each blob. A replica that missed a deletion drops its copy only
-// if there is a tombstone; without one it keeps the blob, and the others fetch it.
+// Tombstones: one metadata row for each recently deleted blob. A replica that missed a delete drops its copy only if
+// there is a tombstone. Otherwise it keeps the blob, and the other replicas fetch it.
 //
-// A write does not remove the tombstone of its blob, so that writes need no transaction. A tombstone therefore never decides alone: see
-// `gone-blobs.ts`.
+// A write does not remove its blob's tombstone, so that writes need no metadata transaction. A tombstone alone
+// therefore proves nothing: see `repair/deleted-blobs.ts`.
 //
-// The rows are bounded by count, not by age, so no clock can expire them. They are in 256 shards, by the first byte of the hash, and each
-// shard keeps its newest rows. Explicit deletes are counted apart, so that evictions cannot push them out.
+// The rows are bounded by count, not by age, so a wrong clock cannot expire them. They are in 256 shards by the first
+// byte of the hash, and each shard keeps its newest rows. Explicit deletes are counted separately, so that evictions
+// cannot push them out.
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, hashHex, hashKey } from '../../../base/digest.js';
@@ -26,7 +27,7 @@ export interface TombstonesDeps {
   readonly random: Random;
 }
 
-/** Not under `cluster/`, which every node keeps in memory. Backups of every release leave out `retain/`. */
+/** Not under `cluster/`, which every node keeps in memory. Backups of every release omit `retain/`. */
 const prefix = 'retain/tombstones/';
 
 export class Tombstones {
@@ -37,8 +38,8 @@ export class Tombstones {
   }
 
   /**
-   * Resolves when the tombstones are durable. Fails as the metadata does. If a node has missed a deletion, this must be called (again)
-   * after that node was marked as stale: see `weighTombstone`.
+   * Resolves when the tombstones are durable. If a node has missed the delete, call this (again) after marking that
+   * node stale: see `weighTombstone`.
    */
   async record(blobs: readonly BlobHash[], kind: TombstoneKind): Promise<void> {
     const { kv, random } = this.#deps;
@@ -47,12 +48,13 @@ export class Tombstones {
     await Promise.all(
       batchesOf(distinct).map((batch) => {
         const write = () => kv.txn({ success: batch.map((blob) => ({ kind: 'put', key: keyOf(blob), value })) });
-        // The replica that misses the deletion may have been the leader of the metadata.
+        // Retry once: the unresponsive replica may also have been the metadata's leader.
         return write().catch((error: unknown) => (isSilence(error) ? write() : Promise.reject(error)));
       }),
     );
     for (const blob of distinct) {
-      // On average a shard is pruned when it has grown by a quarter, which needs no counter that a restart would lose.
+      // Prune at random, on average when a shard has grown by a quarter. This needs no counter that a restart would
+      // lose.
       const countMax = this.#countMax(blob, kind);
       if (Buffer.from(random.bytes(4)).readUInt32BE() % (countMax / 4) !== 0) continue;
       await this.#prune(hashHex(blob).slice(0, 2), kind, countMax).catch((error: unknown) => {
@@ -62,8 +64,8 @@ export class Tombstones {
   }
 
   /**
-   * The revisions of the tombstones of these blobs, by `hashKey`. While a node of release 0.2.0 is in the cluster, any blob may have been deleted
-   * without one, so all are returned, as if they had been deleted just now.
+   * Returns the revisions of the blobs' tombstones, by `hashKey`. Nodes of release 0.2.0 delete without tombstones, so
+   * while one is in the cluster, every blob is reported as just deleted.
    */
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
     const { kv, map } = this.#deps;
@@ -73,7 +75,10 @@ export class Tombstones {
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
 
-  /** How many rows of this kind the blob's shard keeps: of explicit deletes more while a node may still need them. */
+  /**
+   * How many rows of this kind the blob's shard keeps. The limit for explicit deletes is higher while a replica is
+   * stale.
+   */
   #countMax(blob: BlobHash, kind: TombstoneKind): number {
     const { map } = this.#deps;
     const group = partitionOf(map.placement, blob);
@@ -94,7 +99,7 @@ export class Tombstones {
     const oldest = rows.filter(({ value }) => keyText(value) === kind).slice(countMax);
     for (const batch of batchesOf(oldest)) {
       await kv.txn({
-        // A blob may have been deleted once more.
+        // The tombstone may have been rewritten by another delete.
         compares: batch.map((row) => unchanged(row.key, row)),
         success: batch.map(({ key }) => ({ kind: 'delete', range: { start: key } })),
       });
@@ -106,7 +111,7 @@ function keyOf(blob: BlobHash): Uint8Array {
   return textKey(prefix + hashHex(blob));
 }
 
-/** As many in each as fit into a transaction. */
+/** Splits the items into batches that fit into a transaction. */
 function batchesOf<T>(items: readonly T[]): T[][] {
   const size = limits.kvOperationsCountMax;
   return Array.from({ length: Math.ceil(items.length / size) }, (_, at) => items.slice(at * size, (at + 1) * size));

@@ -1,4 +1,4 @@
-// What the answers of a blob's nodes come to: whether there are copies enough, and what the writer is told.
+// Counts the write quorum, and turns the replicas' responses into the writer's result or error.
 
 import type { WriteResult } from '../../../base/blob-store.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -7,7 +7,7 @@ import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority, type PlacementGroup } from '../placement/placement.js';
 import type { Copies, Verdict } from './await-quorum.js';
 
-/** Whether so many of the replicas have the blob, or still can have it. */
+/** `enough` if `needed` replicas have the blob, and `over` if too many have failed for that to happen. */
 export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, failed }: Copies<unknown>): Verdict {
   if (replicas.filter((nodeId) => done.has(nodeId)).length >= needed) return 'enough';
   const isHopeless = replicas.filter((nodeId) => !failed.has(nodeId)).length < needed;
@@ -25,19 +25,19 @@ export function resultOf(group: PlacementGroup, done: ReadonlyMap<string, WriteR
   };
 }
 
-/** The answer to a write that was repeated, and may have found the copies that it had made before, or copies of these. */
+/** The result of a retried write. Corrects `existed`, since the retry may have found the first attempt's replicas. */
 export function resultAfter(before: Iterable<WriteResult>, result: WriteResult): WriteResult {
   const results = [...before];
   const wasNew = 2 * results.filter(({ existed }) => !existed).length > results.length;
   return wasNew ? { ...result, existed: false } : result;
 }
 
-/** Whether a node has refused because it keeps the blob no longer. Then it is known elsewhere where that lies now. */
+/** Whether a node refused the blob because it is no longer a replica, which means that there is a newer placement. */
 export function hasMoved({ failed }: Copies<unknown>): boolean {
   return [...failed.values()].some((error) => errorCode(error) === 'conflict');
 }
 
-/** What the nodes agree about is the caller's to know: the bytes are wrong, or the disks are full. */
+/** If the responding nodes agree on an error, such as a hash mismatch or a full disk, the writer gets that error. */
 export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSignal | undefined): CairnError {
   if (signal?.aborted) return new CairnError('canceled', 'canceled', { cause: signal.reason });
   const failures = [...failed.values()];
@@ -45,10 +45,13 @@ export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSig
   const [first] = told;
   if (first instanceof CairnError && told.every((error) => errorCode(error) === first.code)) return first;
   const names = [...failed.keys()].join(', ');
-  return new CairnError('replication_failed', `too few copies could be made: ${names} failed`, { cause: failures[0] });
+  return new CairnError('replication_failed', `too few replicas were written: ${names} failed`, { cause: failures[0] });
 }
 
-/** `count` replicas can take part. `map` tells why the others cannot, where that is known. */
+/**
+ * The error for a partition in which only `count` replicas can take part. With `map`, it explains why the others
+ * cannot.
+ */
 export function tooFew(
   count: number,
   group: PlacementGroup,

@@ -1,5 +1,6 @@
-// Finds out whether blobs are there. Readers see a blob wherever it is; for callers who rely on the answer it is present when a majority
-// of its replicas has it. A blob is absent only if no majority can be hidden among the nodes that did not answer.
+// Existence checks in a cluster. For a reader, a blob is present if any node has it. For a caller that relies on the
+// result, it is present only if a quorum has it. A reader gets "absent" only if the unresponsive nodes
+// cannot form a quorum.
 
 import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -29,7 +30,7 @@ export interface FindCopiesDeps extends GroupNodesDeps {
   readonly clock: Clock;
 }
 
-/** For readers. `unavailable` when nodes that may have one of the blobs do not answer. */
+/** The check for readers. Fails with `unavailable` if a blob was not found but may be on unresponsive nodes. */
 export async function findAnywhere(
   deps: FindCopiesDeps & StaleCopiesDeps,
   hashes: readonly BlobHash[],
@@ -42,7 +43,7 @@ export async function findAnywhere(
       return deps.map.withOldBlobs;
     },
   };
-  // Who is away may change meanwhile.
+  // Fix the order now, since node states may change during the rounds.
   const orders = new Map<number, ReadingOrder>();
   for (const hash of hashes) {
     const group = partitionOf(placement, hash);
@@ -50,7 +51,7 @@ export async function findAnywhere(
   }
   const awayOf = (index: number) => orders.get(partitionOf(placement, hashes[index]!))!.away;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
-  /** Indexes of the blobs that are not found yet, with the nodes that were asked and have not answered. */
+  /** The indexes of the blobs not found yet, each with the queried nodes that did not respond. */
   const left = new Map<number, readonly string[]>(hashes.map((_, index) => [index, []]));
   const onStaleNodes: BlobHash[] = [];
   for (const round of ['nearest', 'others', 'away'] as const) {
@@ -89,8 +90,9 @@ export async function findAnywhere(
 }
 
 /**
- * For callers who rely on the answer. Who lacks one of the blobs is noted as behind before that, since the writer may have been lost, or
- * cut off, before it could do so. An unanswered question costs an upload too many, and never a blob that somebody relies on.
+ * The check for callers that rely on the result. Replicas that lack a blob are marked stale before it is reported
+ * present, because its writer may have crashed before marking them. An inconclusive check reports the blob as absent,
+ * which costs an extra upload but never loses data.
  */
 export async function findOnMost(
   deps: FindCopiesDeps,
@@ -100,12 +102,12 @@ export async function findOnMost(
   const { map } = deps;
   const stats: (BlobStat | undefined)[] = hashes.map(() => undefined);
   const ask = (store: ReplicaStore, some: readonly BlobHash[]) => store.stat(some, { ...options, reliedOn: true });
-  // What this node lacks although it missed nothing is on no majority.
+  // A blob that a current local replica lacks was never acknowledged.
   const isKnownHere = (group: number) =>
     map.placement.groups[group]!.replicas.includes(map.self) && !map.isBehind(map.self, group);
   const here = await askAbout(deps, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
   const left = hashes.flatMap((_, index) => (here[index]!.given.length === 0 || here[index]!.given[0] ? [index] : []));
-  // By name: this node may have fallen behind since, and then is asked twice.
+  // A set, because this node is queried twice if it has become stale meanwhile.
   const holdersAt = (at: number, answers: Answers<BlobStat | undefined>): ReadonlySet<string> =>
     new Set([...holdersIn(here[left[at]!]!), ...holdersIn(answers)]);
   const groupOfLeft = (at: number) => groupAt(map, hashes[left[at]!]!).group;
@@ -159,8 +161,8 @@ function countIn({ replicas }: PlacementGroup, nodeIds: ReadonlySet<string>): nu
 }
 
 /**
- * Whether each of these may be relied on: when the metadata cannot be reached, only what nobody has missed. `moved` if other nodes have come
- * to keep it since these were asked.
+ * Returns for each blob whether the caller may rely on it, or `moved` if its replicas have changed since the query. If
+ * the metadata is unreachable, only blobs that no replica lacks are reliable.
  */
 async function noteUnlessCutOff(deps: FindCopiesDeps, held: readonly Written[]): Promise<(boolean | 'moved')[]> {
   const { map } = deps;
@@ -174,10 +176,10 @@ async function noteUnlessCutOff(deps: FindCopiesDeps, held: readonly Written[]):
   }
 }
 
-/** Fails if a blob that nobody has could be on a majority of the nodes that did not answer. */
+/** Throws if a blob that was not found could be on a quorum of unresponsive nodes. */
 export function refuseToGuess(map: HidingPlaces, hash: BlobHash, silent: readonly string[]): void {
   if (!canHideBlob(map, hash, silent)) return;
-  throw new CairnError('unavailable', `${silent.join(', ')} cannot be asked for ${formatHash(hash)}`);
+  throw new CairnError('unavailable', `cannot look up ${formatHash(hash)}: no response from ${silent.join(', ')}`);
 }
 
 export function canHideBlob(map: HidingPlaces, hash: BlobHash, silent: readonly string[]): boolean {

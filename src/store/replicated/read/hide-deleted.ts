@@ -1,5 +1,5 @@
-// Keeps readers from seeing a deleted blob on a node that missed its deletion and has yet to catch up. Readers try current replicas
-// first, so a copy that they find on a stale node is rare, and worth a look at the metadata.
+// Hides a deleted blob from readers when they find it on a stale replica that missed the delete. Readers try current
+// replicas first, so this case is rare enough to afford a metadata lookup.
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
@@ -26,13 +26,15 @@ interface FoundCopy {
   readonly nodeId: string;
 }
 
-/** Whether the copy may have outlived the deletion of its blob. Asks no other node. */
+/** Whether this copy may have survived a delete of its blob. Uses only the local map. */
 export function isStaleCopy({ map }: Pick<StaleCopiesDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
   if (!map.isBehind(nodeId, partitionOf(map.placement, hash))) return false;
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
 
-/** The `hashKey` of each of these blobs that was deleted. None if the metadata cannot be reached: the copies are then served. */
+/**
+ * Returns the `hashKey` of each deleted blob. Returns none if the metadata is unreachable, so the copies are served.
+ */
 export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
   const { map, tombstones } = deps;
   const { placement } = map;

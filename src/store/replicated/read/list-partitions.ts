@@ -1,5 +1,5 @@
-// Lists the blobs of a cluster in order of hash. Groups are ranges of hashes, so their lists only have to be joined. Neighbouring groups
-// that the same node can list are listed at once.
+// Lists a cluster's blobs in hash order. Partitions are hash ranges, so their listings are simply concatenated.
+// Adjacent partitions with the same nodes are listed in one request.
 
 import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../../base/digest.js';
@@ -19,7 +19,7 @@ export interface ListGroupsDeps {
   readonly nodes: Pick<NodeStores, 'ask'>;
 }
 
-/** `readers` names the nodes that may have blobs of a group, the best first. */
+/** `readers` returns the nodes that may have blobs of a partition, best first. */
 export async function listGroups(
   { map, nodes }: ListGroupsDeps,
   readers: (group: number) => readonly string[],
@@ -31,8 +31,8 @@ export async function listGroups(
     const { leaving } = placement.groups[group]!;
     const readable = readers(group).filter((nodeId) => !leaving.includes(nodeId));
     const away = leaving.filter((nodeId) => !map.isUp(nodeId));
-    // Nodes that are leaving may have blobs that no other has. One that was lost, and whose place another has taken, has none, unless it
-    // brought them along. Who looks for parts that can go may find them another time.
+    // A leaving node may have blobs that no other node has. A lost node that has been replaced has none, except for
+    // pre-existing blobs. GC can skip offline nodes, since a later run finds their blobs.
     const mayHide = canHide(map, group, away) || away.some((nodeId) => map.withOldBlobs.includes(nodeId));
     const isNeeded = (nodeId: string) => !away.includes(nodeId) || (mayHide && !collectableOnly);
     const more = everywhere ? readable.filter((nodeId) => map.isUp(nodeId)) : [];
@@ -55,11 +55,11 @@ export async function listGroups(
 }
 
 interface Listers {
-  /** One of these has to answer. */
+  /** One of these must respond. */
   readonly any: readonly string[];
-  /** All of these have to. */
+  /** All of these must respond. */
   readonly all: readonly string[];
-  /** These need not. */
+  /** These are optional. */
   readonly more: readonly string[];
 }
 
@@ -78,9 +78,9 @@ async function listsOf(
       if (!isSilence(error)) throw error;
       return [];
     });
-  // The first is asked in any case.
+  // The first optional node is also the first of `any`.
   const others = [...all.map(list), ...more.slice(1).map(listIfThere)];
-  // Their failures count once a replica has answered.
+  // Their failures are reported only after a replica has responded.
   for (const other of others) other.catch(() => {});
   let failure: unknown;
   for (const nodeId of any) {
@@ -91,10 +91,10 @@ async function listsOf(
       failure = error;
     }
   }
-  throw new CairnError('unavailable', 'no node can list these blobs', { cause: failure });
+  throw new CairnError('unavailable', 'no replica is available to list these blobs', { cause: failure });
 }
 
-/** Joins lists in order, each blob once, up to this hash. */
+/** Merges sorted lists without duplicates, up to and including `last`. */
 function merged(lists: readonly (readonly Digest[])[], last: BlobHash | undefined): Digest[] {
   const isWanted = ({ hash }: Digest) => last === undefined || Buffer.compare(hash, last) <= 0;
   const all = lists.flat().filter(isWanted);

@@ -1,4 +1,4 @@
-// Where the replicas of blobs are, for operators: the nodes that the placement names, and whether each has its copy.
+// Locates replicas for operators: the nodes that the placement names for a blob, and whether each has it.
 
 import type { BlobHash } from '../../../base/digest.js';
 import type { LocatedReplica } from '../../../cluster/cluster.js';
@@ -10,7 +10,7 @@ export interface LocateReplicasDeps extends AskAboutDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isUp'>;
 }
 
-/** One list for each hash, in order. */
+/** Returns one list for each hash, in order. */
 export async function locateReplicas(
   deps: LocateReplicasDeps,
   hashes: readonly BlobHash[],

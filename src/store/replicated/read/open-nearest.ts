@@ -1,4 +1,4 @@
-// Opens the nearest copy of a blob. The handle goes on with another one when that fails.
+// Opens the nearest replica of a blob. The returned handle fails over to the other replicas.
 
 import { unlessCanceled } from '../../../base/async/interruptible.js';
 import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
@@ -24,7 +24,7 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
   const { index } = groupAt(map, hash);
   const { nearest, others, away } = readingOrderOf(deps, index);
   const readers = [...nearest, ...others, ...away];
-  // A node may catch up while it is asked.
+  // Read the stale marks first: a node may catch up while it is being queried.
   const stale = readers.filter((nodeId) => isStaleCopy(deps, { hash, nodeId }));
   const search = new CopySearch(deps, hash, readers);
   await search.lookAt(nearest, () => 'enough');
@@ -42,18 +42,18 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
     others: readers.filter((nodeId) => nodeId !== first.nodeId),
     openAt: (nodeId) => nodes.ask(nodeId, (store) => store.open(hash)),
     hedges,
-    // The node gets another copy when it fills the group. If this cannot be noted now, its own scrubber finds it.
+    // The stale mark makes the node backfill the blob. If marking fails, the node's own scrubber finds the damage.
     onLost: (lost) => {
       behind.note(() => [{ nodeId: lost, group: index }]).catch(() => {});
     },
   });
 }
 
-/** Looks for a copy that can be read, at some nodes after the others. */
+/** Searches for a readable replica, in rounds. */
 class CopySearch {
   readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
-  /** Nodes that have not said that they lack the blob. */
+  /** The nodes that have not responded, including those not queried yet. */
   readonly #silent: Set<string>;
   readonly #failures: unknown[] = [];
   #found: ReplicatedHandleDeps['first'] | undefined;
@@ -65,12 +65,12 @@ class CopySearch {
     this.#silent = new Set(readers);
   }
 
-  /** Whether there may be a copy on the nodes that are left. */
+  /** Whether the blob was not found, but may still be on the remaining nodes. */
   get isOpen(): boolean {
     return this.#found === undefined && canHideBlob(this.#deps.map, this.#hash, [...this.#silent]);
   }
 
-  /** Resolves when a copy was found, or these nodes have none. Does nothing if there is one already. */
+  /** Resolves when a replica is found or `judge` ends the round. Does nothing if an earlier round found one. */
   async lookAt(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
     if (this.#found !== undefined || nodeIds.length === 0) return;
     const { map, nodes, clock } = this.#deps;
@@ -103,7 +103,9 @@ class CopySearch {
     }
   }
 
-  /** The copy that was found. Without one, fails as the nodes did, or if too many of them are silent. */
+  /**
+   * Returns the replica that was found. Otherwise throws a node's error, or `unavailable` if too many did not respond.
+   */
   end(): ReplicatedHandleDeps['first'] | undefined {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;

@@ -1,5 +1,5 @@
-// An open blob with several copies. Each read goes to the nearest node; when that fails or stalls, the next one gives the same range.
-// So a reader notices nothing when a node is lost in the middle.
+// A handle to a replicated blob, with failover and hedged reads. Each read goes to the nearest replica. If that fails
+// or stalls, the next replica serves the same range, so the reader does not notice the loss of a node.
 
 import type { BlobHandle } from '../../../base/blob-store.js';
 import type { Digest } from '../../../base/digest.js';
@@ -10,13 +10,13 @@ import type { Hedges } from '../peers/hedges.js';
 
 export interface ReplicatedHandleDeps {
   readonly self: string;
-  /** Where the blob was found, and its open handle there. */
+  /** The node on which the blob was found, and the open handle. */
   readonly first: { readonly nodeId: string; readonly handle: BlobHandle };
-  /** Where else it may be, the nearest first. */
+  /** The other nodes that may have the blob, nearest first. */
   readonly others: readonly string[];
   openAt(nodeId: string): Promise<BlobHandle | undefined>;
   readonly hedges: Hedges;
-  /** A node's copy is damaged or gone. */
+  /** Called when a node's replica turns out to be damaged. */
   onLost(nodeId: string): void;
 }
 
@@ -24,9 +24,9 @@ export class ReplicatedHandle implements BlobHandle {
   readonly digest: Digest;
   readonly #deps: ReplicatedHandleDeps;
   readonly #handles = new Map<string, Promise<BlobHandle | undefined>>();
-  /** Those that a read has failed on. Others may still be reading. */
+  /** Handles on which a read has failed. They stay open until `close`, because other reads may still be using them. */
   readonly #spent: Promise<BlobHandle | undefined>[] = [];
-  /** The node that answered last comes first. */
+  /** The node that served the last read comes first. */
   #nodes: readonly string[];
   #isClosed = false;
 
@@ -44,11 +44,11 @@ export class ReplicatedHandle implements BlobHandle {
   }
 
   async read(range: ByteRange, scratch?: Uint8Array): Promise<Uint8Array> {
-    assert(!this.#isClosed, 'a closed handle is not read');
+    assert(!this.#isClosed, 'read from a closed handle');
     const { self, hedges } = this.#deps;
     const isHere = this.#nodes[0] === self;
     const ways = this.#nodes.map((nodeId, index) => async () => {
-      // Two reads at once must not share memory. No other read begins while this node's own is under way.
+      // Concurrent attempts must not share a buffer. Only a local first attempt, which is never hedged, uses `scratch`.
       const read = () => this.#readAt(nodeId, range, isHere && index === 0 ? scratch : undefined);
       const bytes = await (nodeId === self ? read() : hedges.measure(read));
       if (nodeId !== this.#nodes[0]) this.#nodes = [nodeId, ...this.#nodes.filter((other) => other !== nodeId)];
@@ -62,10 +62,10 @@ export class ReplicatedHandle implements BlobHandle {
     this.#handles.set(nodeId, opening);
     try {
       const handle = await opening;
-      if (handle === undefined) throw new CairnError('not_found', `${nodeId} has no copy of this blob`);
+      if (handle === undefined) throw new CairnError('not_found', `${nodeId} has no replica of this blob`);
       return await handle.read(range, scratch);
     } catch (error) {
-      // A later read may find the node well again.
+      // A later read reopens the blob, since the node may have recovered.
       if (this.#handles.get(nodeId) === opening) this.#handles.delete(nodeId);
       this.#spent.push(opening);
       if (errorCode(error) === 'corrupt') this.#deps.onLost(nodeId);

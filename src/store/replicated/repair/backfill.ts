@@ -1,8 +1,9 @@
-// Backfills this node's copy of a partition: it fetches what it lacks, and drops what was deleted while it was away (`gone-blobs.ts`).
-// A blob that others keep for its own sake, and this node only as a part, it keeps like them from now on.
+// Backfill: brings this node's replica of a partition up to date. It fetches missing blobs, drops blobs whose delete it
+// missed (`deleted-blobs.ts`), and promotes collectable blobs that are standalone on another node. Anti-entropy runs
+// the same code.
 //
-// A blob that too few replicas have and that was not deleted is replicated again: the replicas that lack it are marked as stale, and
-// fetch it. They cannot fetch from a node that is still joining, so that node sends them what only it has.
+// An under-replicated blob that was not deleted is replicated again: the replicas that lack it are marked stale, and
+// fetch it. They cannot fetch from a joining node, so a joining node pushes the blobs that only it has.
 
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
@@ -23,9 +24,9 @@ import { findGone, type GoneBlobs, type GoneBlobsDeps } from './deleted-blobs.js
 import { type SendBlobsDeps, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
-  /** Blobs that were looked at. */
+  /** The number of blobs that were compared. */
   readonly examined: number;
-  /** Blobs that were copied, and the sum of their sizes. */
+  /** The number and total size of the blobs that were copied. */
   readonly copied: number;
   readonly copiedBytes: number;
   readonly deleted: number;
@@ -41,13 +42,16 @@ export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, GoneBlobsDeps {
   readonly keyRecords: Pick<PartitionKeyRecords, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
-  /** Whether this node may have blobs from before it was decided where they lie, of which no other has heard. */
+  /**
+   * Whether this node may have pre-existing blobs: blobs from before the placement, which no other node knows about.
+   */
   hasOldBlobs(): boolean;
 }
 
 /**
- * Tells from time to time how far it is. Returns the revision from which on the metadata say that the group is whole, or undefined when the
- * node has missed something meanwhile, and has to begin again. `unavailable` when a node that is needed does not answer.
+ * Yields its progress. Returns the metadata revision from which the replica is current, or undefined if the backfill
+ * must be repeated because the node missed a change or the replicas changed. Fails with `unavailable` if a required
+ * node does not respond.
  */
 export async function* backfillPartition(
   deps: MoveDeps,
@@ -57,7 +61,7 @@ export async function* backfillPartition(
   const { map, own, behind, random } = deps;
   const { self } = map;
   const isJoining = map.placement.groups[group]!.joining.includes(self);
-  // Also a node that joins must hear of what it misses from now on.
+  // A joining node needs a stale mark too, to detect the writes that it misses from now on.
   const isPartial = isJoining || map.isBehind(self, group);
   const sources = findSources(map, group);
   const witnesses = findWitnesses(map, group, sources);
@@ -65,7 +69,7 @@ export async function* backfillPartition(
   if (isPartial) await behind.fillBegins({ nodeId: self, group }, fillName);
   const recording = own.record(group);
   try {
-    // Whoever has not heard yet that this node joins sends it nothing, and does not note that it has missed something.
+    // Wait until all nodes know about the join. Until then, writers neither send to this node nor mark it stale.
     if (isJoining) await unlessCanceled(deps.writesSettled([]), signal);
     if (witnesses !== undefined && !(await readStates(deps, group, witnesses)).some(isCurrent))
       throw tooFewSources(group);
@@ -76,12 +80,12 @@ export async function* backfillPartition(
     recording.stop();
   }
   if (!isPartial) return map.revision;
-  // Who has become a replica meanwhile was not asked, and may be needed to tell what was deleted.
+  // A node that became a replica meanwhile was not compared, and may be needed to decide what was deleted.
   const isAnyNew = findSources(map, group).some((nodeId) => !sources.includes(nodeId));
   return isAnyNew ? undefined : behind.fillEnds({ nodeId: self, group }, fillName, isJoining);
 }
 
-/** The other nodes that can be asked what the partition has. */
+/** The online peers that may have blobs of the partition. */
 function findSources(map: ClusterMap, group: number): readonly string[] {
   const { replicas, leaving } = map.placement.groups[group]!;
   return [...replicas, ...leaving].filter((nodeId) => nodeId !== map.self && map.isUp(nodeId));
@@ -94,8 +98,8 @@ function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): 
 }
 
 /**
- * Without a quorum, one current replica is enough, since it has every acknowledged write. Returns the candidates, or undefined if there
- * is a quorum. `unavailable` if there is neither.
+ * Without a quorum, one current replica is enough, since it has every acknowledged write. Returns the candidates, or
+ * undefined if there is a quorum. Throws `unavailable` if there is neither.
  */
 function findWitnesses(map: ClusterMap, group: number, sources: readonly string[]): readonly string[] | undefined {
   if (hasQuorum(map, group, sources)) return undefined;
@@ -107,18 +111,18 @@ function findWitnesses(map: ClusterMap, group: number, sources: readonly string[
 }
 
 function tooFewSources(group: number): CairnError {
-  return new CairnError('unavailable', `too few replicas of partition ${group} are online to know what it has`);
+  return new CairnError('unavailable', `too few replicas of partition ${group} are online to backfill it`);
 }
 
 interface Fill {
   readonly sources: readonly string[];
   readonly recording: Recording;
-  /** Whether this node may lack blobs of the group, or have some that were deleted. */
+  /** Whether this node may have missed writes or deletes in the partition. */
   readonly isPartial: boolean;
   readonly isJoining: boolean;
 }
 
-/** Returns the reason if it had to leave blobs undecided. */
+/** Returns an error if some blobs had to be left undecided. */
 async function* fetchAndDelete(
   deps: MoveDeps,
   group: number,
@@ -142,7 +146,7 @@ async function* fetchAndDelete(
     const here = window.filter(({ holders }) => holders.includes(self));
     const kept = await findKept(deps, window, sources);
     const copied = await copyBlobs(
-      // What a replica lacks is a repair, which no rate limits.
+      // Fetching what a replica lacks is a repair, which is never rate-limited.
       isJoining ? deps : { ...deps, pace: async () => {} },
       window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
       { recording, kept },
@@ -154,7 +158,7 @@ async function* fetchAndDelete(
       staying.filter(({ digest }) => kept.has(hashKey(digest.hash))),
     );
     const gone = here.filter(isGone).map(({ digest }) => digest.hash);
-    // A deletion in the cluster says nothing about the blobs that a newcomer has brought.
+    // A delete in the cluster does not apply to the pre-existing blobs of a new node.
     const areBrought = isJoining && deps.hasOldBlobs();
     if (areBrought) await sendBlobs(deps, [...gone, ...(await findKeptHere(deps, staying, kept))], signal);
     await replicateAgain(deps, group, { window, found, isJoining, sources }, signal);
@@ -176,7 +180,7 @@ interface Compared extends Pick<Fill, 'isJoining' | 'sources'> {
   readonly found: GoneBlobs;
 }
 
-/** Has the other replicas get the blobs that too few of them have. */
+/** Restores the under-replicated blobs on the other replicas. */
 async function replicateAgain(
   deps: MoveDeps,
   group: number,
@@ -192,7 +196,7 @@ async function replicateAgain(
     if (isJoining && holders.every((nodeId) => nodeId === map.self)) sent.push(digest.hash);
     else for (const nodeId of lacking) if (nodeId !== map.self) lackers.add(nodeId);
   }
-  // Where too few replicas are left to do without a current one, it stays current, and this node has the blob.
+  // Without a quorum the current replica must stay current, or no backfill could run. This node has the blob meanwhile.
   if (hasQuorum(map, group, sources)) {
     await behind.note(() => [...lackers].map((nodeId) => ({ nodeId, group })));
   }
@@ -202,7 +206,7 @@ async function replicateAgain(
   }
 }
 
-/** The `hashKey` of each blob that one of these nodes keeps for its own sake. */
+/** Returns the `hashKey` of each blob that is standalone on one of the nodes. */
 async function findKept(
   { nodes }: Pick<MoveDeps, 'nodes'>,
   blobs: readonly HeldBlob[],
@@ -220,7 +224,7 @@ async function findKept(
   return kept;
 }
 
-/** Those that this node keeps for their own sake, and no other does: they would go with what they are parts of. */
+/** Returns the blobs that are standalone only on this node. The other replicas would garbage-collect them. */
 async function findKeptHere(
   { own }: MoveDeps,
   blobs: readonly HeldBlob[],
@@ -231,7 +235,7 @@ async function findKeptHere(
   return hashes.filter((_, at) => stats[at] !== undefined);
 }
 
-/** Stores blobs for their own sake that this node has as parts. */
+/** Rewrites as standalone those blobs that are collectable on this node. */
 async function keepAll({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
   if (blobs.length === 0) return;
   const stats = await own.stat(

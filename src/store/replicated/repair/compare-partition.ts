@@ -1,4 +1,4 @@
-// Compares what several nodes have of a group, a window of hashes at a time.
+// Compares the listings of a partition on several nodes, one window of hashes at a time.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashKey } from '../../../base/digest.js';
@@ -7,11 +7,11 @@ import { lastBefore, type Placement } from '../placement/placement.js';
 
 export interface HeldBlob {
   readonly digest: Digest;
-  /** Names of the nodes that have it. */
+  /** The ids of the nodes that have the blob. */
   readonly holders: readonly string[];
 }
 
-/** Yields all blobs of the group that any of the stores has, in windows, in order. Fails if one of the stores does. */
+/** Yields the union of the stores' blobs in the partition, window by window in hash order. Fails if any store fails. */
 export async function* compareGroup(
   placement: Pick<Placement, 'bits'>,
   group: number,
@@ -24,7 +24,7 @@ export async function* compareGroup(
     const lists = await Promise.all(
       [...stores].map(async ([nodeId, store]) => ({ nodeId, digests: await store.list({ after, limit }) })),
     );
-    // A full list says nothing of what comes after it.
+    // The window ends where the first full page ends, since that store's later blobs are unknown.
     let end = last;
     for (const { digests } of lists) {
       const final = digests.at(-1)?.hash;

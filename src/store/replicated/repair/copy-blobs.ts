@@ -1,4 +1,5 @@
-// Fetches copies of blobs from the nodes that have them, some at a time: a large one by itself, and small ones of a node together.
+// Fetches blobs from other replicas, with bounded concurrency. Large blobs are streamed one by one, and small blobs
+// from the same node are batched.
 
 import { allDone } from '../../../base/async/all-done.js';
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
@@ -16,15 +17,15 @@ export interface CopyBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
   readonly nodes: Pick<NodeStores, 'ask' | 'isResting'>;
   readonly own: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
-  /** The bytes of small blobs that a node has, in order; undefined for those that it lacks. */
+  /** Reads small blobs from a node, in order. An entry is undefined if the node lacks the blob. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
-  /** Resolves when so many bytes more may be moved. */
+  /** The rate limiter: resolves when this many more bytes may be transferred. */
   pace(bytes: number, signal: AbortSignal | undefined): Promise<void>;
-  /** What all moves of this node share, so that there may be many of them. */
+  /** Limits concurrent transfers across all of this node's moves. */
   readonly places: Semaphore;
 }
 
-/** Copies that are made together: one of a large blob, or some of small ones that are nearest on the same node. */
+/** One large blob, or several small ones with the same nearest node. */
 interface Batch {
   readonly nodeId: string;
   readonly collectable: true | undefined;
@@ -33,8 +34,8 @@ interface Batch {
 }
 
 /**
- * Returns those that were copied: what was stored or deleted since the recording began is left alone, and some may be gone. `kept` has the
- * `hashKey` of those that are more than parts.
+ * Returns the blobs that were copied. Skips those that were written or deleted since the recording began, and those
+ * that no node has any more. `standalone` has the `hashKey` of each blob that must be stored as standalone.
  */
 export async function copyBlobs(
   deps: CopyBlobsDeps,
@@ -50,7 +51,7 @@ export async function copyBlobs(
     if (hasFailed) return [];
     try {
       const copied = await copyBatch(deps, { ...batch, blobs: batch.blobs.filter(isWanted) }, signal);
-      // Some may have been deleted everywhere while they were on their way.
+      // A cluster-wide delete may have overtaken the transfer.
       const gone = copied.filter(isDeleted).map(({ hash }) => hash);
       if (gone.length > 0) await deps.own.delete(gone);
       return copied;
@@ -61,7 +62,7 @@ export async function copyBlobs(
   };
   const isPart = (hash: BlobHash) => (kept.has(hashKey(hash)) ? undefined : true);
   const copying = batchesOf(deps, blobs, isPart).map(async (batch) => {
-    // Before it takes a place, so that a throttled move does not keep one from a repair.
+    // Throttle before taking a permit, so that a throttled move does not block a repair.
     await unlessCanceled(deps.pace(batch.bytes, signal), signal);
     return deps.places.run(() => copy(batch));
   });
@@ -74,7 +75,7 @@ function batchesOf(
   isPart: (hash: BlobHash) => true | undefined,
 ): Batch[] {
   const batches: Batch[] = [];
-  /** Those that have room, by what their blobs have in common. */
+  /** The batches that can still grow, by node and kind of blob. */
   const open = new Map<string, Batch>();
   for (const blob of blobs) {
     const { hash, size } = blob.digest;
@@ -95,7 +96,7 @@ function batchesOf(
   return batches;
 }
 
-/** The nearest first. A node that did not answer lately comes last. */
+/** Nearest first, with backed-off nodes last. */
 function holdersOf({ map, nodes }: CopyBlobsDeps, { holders }: HeldBlob): string[] {
   const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
   return [...holders].sort((a, b) => cost(a) - cost(b));
@@ -111,7 +112,7 @@ async function copyBatch(deps: CopyBlobsDeps, batch: Batch, signal: AbortSignal 
   return copied;
 }
 
-/** Returns those that were copied. What has failed is tried one by one, also at other nodes. */
+/** Returns the blobs that were copied. The caller retries the rest one by one, on all their holders. */
 async function copyTogether(
   { own, readMany }: CopyBlobsDeps,
   { nodeId, collectable, blobs }: Batch,
@@ -127,7 +128,7 @@ async function copyTogether(
   return found.flatMap(({ digest }, at) => (results[at] instanceof CairnError ? [] : [digest]));
 }
 
-/** Returns false if nobody has the blob any more. */
+/** Returns false if no node has the blob any more. */
 async function copyOne(
   deps: CopyBlobsDeps,
   blob: HeldBlob,

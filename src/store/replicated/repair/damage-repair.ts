@@ -1,6 +1,6 @@
-// Repairs the copies that this node's store knows to be damaged, whether a scrub, a read or the last start has found them: each is
-// written again from a good replica. A copy that no replica can repair yet is tried again, less and less often. A
-// damaged copy that the node should not have any more is dropped, which no backfill or hand-off does, since no list shows it.
+// Repairs local blobs that a scrub, a read or startup has found damaged, by rewriting them from a good replica. Failed
+// repairs are retried with exponential backoff. A damaged blob that was deleted or has moved away is dropped here:
+// backfill and hand-off do not see it, because listings omit damaged blobs.
 
 import { backoff } from '../../../base/async/backoff.js';
 import type { ListOptions } from '../../../base/blob-store.js';
@@ -16,7 +16,7 @@ import { type RepairBlobDeps, repairBlob } from './repair-blob.js';
 
 export interface DamagedReplicas {
   readonly damagedCount: number;
-  /** In order of hash. */
+  /** In hash order. */
   listDamaged(options: ListOptions): Promise<Digest[]>;
 }
 
@@ -30,7 +30,7 @@ export interface DamageRepairDeps extends Pick<StaleCopiesDeps, 'nodes' | 'tombs
   onFailed(error: unknown): void;
 }
 
-/** Runs until the signal is raised. Never rejects. */
+/** Runs until the signal aborts. Never rejects. */
 export async function repairDamage(deps: DamageRepairDeps, signal: AbortSignal): Promise<void> {
   const { map, store, clock, random } = deps;
   let left = { count: 0, failuresCount: 0, retryAt: 0 };

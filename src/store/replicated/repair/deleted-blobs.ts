@@ -1,10 +1,10 @@
-// Decides about blobs that too few replicas have. Such a blob is gone only if both are true:
-//   - it has a tombstone. Absence alone proves nothing, since a disk may have gone back in time;
-//   - the replicas' answers show that it was not stored again since (`replica-survey.ts`).
-// Every other blob is kept and replicated again, also what a failed write has left behind.
+// Decides whether an under-replicated blob was deleted. It was only if both of these hold:
+//   - It has a tombstone. Absence alone proves nothing, since a disk may have been rolled back.
+//   - The replicas' responses show that it was not written again since (`quorum/replica-survey.ts`).
+// Every other blob is kept and replicated again, including the remains of a failed write.
 //
-// Writes and deletions of the blob that are in flight end before the replicas are asked. A blob on a leaving node that is not stale is
-// never gone: that node may have brought it along, and hands it off.
+// The replicas are surveyed after the blob's writes and deletes in flight have ended. A blob on a leaving node that is
+// not stale never counts as deleted: it may be a pre-existing blob, which that node is about to hand off.
 
 import { allDone } from '../../../base/async/all-done.js';
 import { Semaphore } from '../../../base/async/semaphore.js';
@@ -26,25 +26,28 @@ import type { HeldBlob } from './compare-partition.js';
 export interface GoneBlobsDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isBehind'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
-  /** Whether a node that does not answer is likely to come back with its blobs. */
+  /** Whether an unresponsive node is likely to return with its blobs. */
   isExpected(nodeId: string): boolean;
   /**
-   * Resolves when all nodes go by the placement that this one knows, or a later one, and no write of these blobs is under way any more
-   * that was then. They are at most `batchItemsCountMax`. `unavailable` when a node does not answer that should.
+   * Resolves when every node uses this node's placement or a later one, and has finished its writes of these blobs that
+   * were in flight by then. Takes at most `batchItemsCountMax` blobs. Fails with `unavailable` if an online node does
+   * not respond.
    */
   writesSettled(blobs: readonly BlobHash[]): Promise<void>;
 }
 
-/** Blobs are named by `hashKey`. */
+/** Blobs are identified by `hashKey`. */
 export interface GoneBlobs {
   readonly gone: ReadonlySet<string>;
-  /** Blobs that stay although too few replicas have them, each with the current replicas that lack it. */
+  /** Blobs that must be replicated again, each with the current replicas that lack it. */
   readonly underReplicated: ReadonlyMap<string, readonly string[]>;
-  /** Blobs that are neither dropped nor copied until a replica is back, each with an `unavailable` error that names the replica. */
+  /**
+   * Blobs that are neither dropped nor copied until a replica returns, each with an `unavailable` error that names it.
+   */
   readonly undecided: ReadonlyMap<string, CairnError>;
 }
 
-/** `read` names the nodes whose lists are known. */
+/** `read` are the nodes whose listings `blobs` was built from. */
 export async function findGone(
   deps: GoneBlobsDeps,
   group: number,
@@ -80,7 +83,7 @@ export async function findGone(
     const revision = recorded.get(key);
     const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, answers, revision);
     if (verdict !== 'stored' && verdict !== 'deleted' && awaited !== undefined) {
-      const message = `${awaited} has to say whether ${formatHash(hash)} was stored again after its deletion`;
+      const message = `waiting for ${awaited} to confirm whether ${formatHash(hash)} was written again after its deletion`;
       found.undecided.set(key, new CairnError('unavailable', message));
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
       found.gone.add(key);

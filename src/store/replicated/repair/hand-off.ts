@@ -1,5 +1,5 @@
-// Lets a group go that other nodes keep from now on. This node deletes a blob only when a majority of the group's replicas has it, and
-// sends it there before if need be. Blobs from before the node belonged to a cluster come to their places in the same way.
+// Hand-off: a leaving node gives up a partition. It deletes a blob only once a majority of the replicas has it, and
+// first sends the blob if necessary. Pre-existing blobs reach their replicas in the same way.
 
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { hashKey } from '../../../base/digest.js';
@@ -11,25 +11,25 @@ import { compareGroup } from './compare-partition.js';
 import { findGone } from './deleted-blobs.js';
 import { sendBlobs } from './send-blobs.js';
 
-/** Tells from time to time how far it is; at the end this node has nothing of the group. Fails as the other nodes do. */
+/** Yields its progress. When it returns, this node has no data of the partition. Rethrows the errors of other nodes. */
 export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortSignal): AsyncGenerator<MoveProgress> {
   const { map, nodes, own } = deps;
   const { self, placement } = map;
   const { replicas } = placement.groups[group]!;
-  // From now on this node takes nothing new of the group.
+  // This node admits no new writes to the partition, so only those in flight remain.
   await own.writesSettled(group);
-  // What was deleted while this node was away stays deleted. But others lack its blobs from before because they never had them.
+  // Blobs whose delete this node missed must stay deleted. Pre-existing blobs are missing elsewhere for another reason.
   const hasMissedDeletions = map.isBehind(self, group) && !deps.hasOldBlobs();
   const others = replicas.filter((nodeId) => map.isUp(nodeId));
   if (others.length < majority({ replicas })) {
-    throw new CairnError('unavailable', `too few nodes of group ${group} are up to leave it to them`);
+    throw new CairnError('unavailable', `too few replicas of partition ${group} are online to hand it off`);
   }
   await deps.keyRecords.leave(group, signal);
   let progress = nothingMoved;
   for await (const window of compareGroup(placement, group, new Map([[self, own]]))) {
     refuseWhenCanceled(signal);
     const hashes = window.map(({ digest }) => digest.hash);
-    // What this node keeps for its own sake is not safe as a part of something.
+    // A standalone blob counts as replicated only on nodes where it is standalone too.
     const kept = await own.stat(hashes, { intent: 'keep' });
     const answers = await Promise.all(
       others.map(async (nodeId) => ({

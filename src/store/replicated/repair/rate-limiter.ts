@@ -1,4 +1,4 @@
-// Limits what a rebalance moves to a number of bytes a second.
+// Limits the bytes per second that a rebalance transfers.
 
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -8,17 +8,17 @@ export class RateLimiter {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly #bytesPerSecond: () => number | undefined;
   readonly #turns = new Semaphore(1);
-  /** Bytes that were allowed and not paid for yet, as of `#countedAt`. */
+  /** Bytes that were granted in advance of the rate, as of `#countedAt`. */
   #debtBytes = 0;
   #countedAt = 0;
 
-  /** Without a rate there is no limit. A new rate also applies to the callers that wait already. */
+  /** An undefined rate means no limit. A new rate also applies to callers that are already waiting. */
   constructor(clock: Pick<Clock, 'after' | 'monotonic'>, bytesPerSecond: () => number | undefined) {
     this.#clock = clock;
     this.#bytesPerSecond = bytesPerSecond;
   }
 
-  /** Resolves when so many bytes more may be moved, or the signal is raised. */
+  /** Resolves when this many more bytes may be transferred, or when the signal aborts. */
   take(bytes: number, signal?: AbortSignal): Promise<void> {
     return this.#turns.run(async () => {
       while (!signal?.aborted) {

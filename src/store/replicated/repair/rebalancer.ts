@@ -1,6 +1,6 @@
-// What this node does by itself so that blobs come to where the placement wants them: it fills the groups that it joins or is behind in,
-// clears those that it leaves, and compares the others now and then, which finds what was lost in silence. Nobody has to order it, so
-// nothing is lost with whoever leads the cluster.
+// The rebalancer makes this node's data match the placement. It backfills the partitions that the node is joining or is
+// stale in, and hands off those that it is leaving. It also runs anti-entropy: a periodic comparison with the other
+// replicas, which finds silent losses. It is driven by the placement alone, so it does not depend on the coordinator.
 
 import { setMaxListeners } from 'node:events';
 import { backoff } from '../../../base/async/backoff.js';
@@ -17,11 +17,13 @@ import { leaveGroup } from './hand-off.js';
 
 export interface RebalancerDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  /** Whether the store may lack changes although no row marks it as stale. Each partition is then compared once, as soon as possible. */
+  /**
+   * Whether the store may lack changes although it is not marked stale. Each partition is then compared once, promptly.
+   */
   readonly needsComparison?: boolean;
-  /** Called when this node has no blobs but of its own groups. */
+  /** Called when this node has blobs only of partitions in which it is a replica. */
   onInPlace(): Promise<void>;
-  /** Told why a group could not be moved, and not again until one could be. All are tried again. */
+  /** Called for the first of a series of failed moves. All moves are retried. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -31,22 +33,24 @@ interface Move {
   readonly kind: 'join' | 'catch up' | 'compare' | 'leave';
 }
 
-/** What moves wait for after a failure: to try their own group again, or for this node to have room. */
+/** What backs off after a failure: one partition, or all backfills if this node is out of space. */
 type Obstacle = number | 'room';
 
 export class Rebalancer {
   readonly #deps: RebalancerDeps;
   readonly #stopping = new AbortController();
   readonly #underWay = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
-  /** How often moves have failed for the same reason since one last succeeded. */
+  /** The number of consecutive failures for each obstacle. */
   readonly #failures = new Map<Obstacle, number>();
-  /** What is not tried again yet. */
+  /** The obstacles that are in backoff. */
   readonly #resting = new Set<Obstacle>();
-  /** Groups that are not left before an upload to them has ended that began earlier, which may take hours. */
+  /** Partitions whose hand-off waits for an upload in flight, which may take hours. */
   readonly #written = new Set<number>();
-  /** The revisions by which groups were moved. Until the map has come so far, they seem to be waiting for it. */
+  /**
+   * The revision at which each partition's last move ended. Until the map reaches it, the move still appears to be due.
+   */
   readonly #done = new Map<number, number>();
-  /** The partitions that were compared with all their replicas since the start, as `BITS/INDEX`: a split gives them other indexes. */
+  /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
   #isInTrouble = false;
   #stopFollowing = () => {};
@@ -54,7 +58,7 @@ export class Rebalancer {
 
   constructor(deps: RebalancerDeps) {
     this.#deps = deps;
-    // Everything under way listens to this signal.
+    // Every move in progress listens to this signal.
     setMaxListeners(0, this.#stopping.signal);
   }
 
@@ -64,7 +68,7 @@ export class Rebalancer {
     this.#look();
   }
 
-  /** Whether `needsComparison` has left nothing to do. */
+  /** Whether the comparisons that `needsComparison` requires have finished. */
   get isCompared(): boolean {
     return this.#deps.map.placement.groups.every((_, group) => !this.#awaitsComparison(group));
   }
@@ -101,13 +105,13 @@ export class Rebalancer {
     }
   }
 
-  /** Joins may be throttled, so they have slots of their own, and a repair never waits for them. */
+  /** Joins may be throttled, so they have their own slots, and a repair never waits for them. */
   #hasSlot({ kind }: Move): boolean {
     const rivals = [...this.#underWay.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
     return rivals.length < limits.partitionMovesConcurrencyMax;
   }
 
-  /** If so, looks again when it is no longer. */
+  /** Whether the partition has writes in flight. If so, schedules the moves again when they have ended. */
   #isWritten(group: number): boolean {
     const { own } = this.#deps;
     if (this.#written.has(group)) return true;
@@ -157,7 +161,7 @@ export class Rebalancer {
   }
 
   #rest(obstacle: Obstacle): void {
-    // Others that were under way have met the same one.
+    // Concurrent moves may fail on the same obstacle.
     if (this.#resting.has(obstacle)) return;
     const { clock, random } = this.#deps;
     const failures = this.#failures.get(obstacle) ?? 0;
@@ -170,7 +174,9 @@ export class Rebalancer {
     });
   }
 
-  /** Until the node has missed nothing while it filled the group. Returns the revision that says so. */
+  /**
+   * Repeats the backfill until the node has missed nothing during it. Returns the revision from which it is current.
+   */
   async #fill(group: number): Promise<number> {
     const { map } = this.#deps;
     const { signal } = this.#stopping;
@@ -194,7 +200,7 @@ export class Rebalancer {
     return (await this.#deps.kv.txn({ success: [{ kind: 'put', key, value: encodeOutcome(outcome) }] })).revision;
   }
 
-  /** Compares one group after the other, so that each has its turn in `antiEntropyMilliseconds`. */
+  /** Anti-entropy: compares the partitions round-robin, each at least once per `antiEntropyMilliseconds`. */
   async #checkRegularly(): Promise<void> {
     const { map, clock, onFailed } = this.#deps;
     const { signal } = this.#stopping;
@@ -213,7 +219,9 @@ export class Rebalancer {
     }
   }
 
-  /** Looks for blobs and notes of groups that do not name this node: at the start, and as long as there may be old ones. */
+  /**
+   * Reports data in partitions that do not name this node: at startup, and repeatedly while it has pre-existing blobs.
+   */
   async #reportStrays(): Promise<void> {
     const { clock, onFailed, hasOldBlobs } = this.#deps;
     const { signal } = this.#stopping;
@@ -230,7 +238,7 @@ export class Rebalancer {
 
   async #lookForStrays(): Promise<void> {
     const { map, onInPlace } = this.#deps;
-    // Before there is a placement, no node has a place.
+    // There is no placement yet.
     if (map.placement.groups.every(({ replicas }) => replicas.length === 0)) return;
     let isInPlace = true;
     for (let group = 0; group < map.placement.groups.length; group++) {
@@ -252,7 +260,7 @@ export class Rebalancer {
   }
 }
 
-/** Takes all steps of a move. */
+/** Runs a move to its end. */
 async function whole<T>(steps: AsyncGenerator<unknown, T>): Promise<T> {
   for (;;) {
     const step = await steps.next();

@@ -1,5 +1,4 @@
-// Makes the copies of one blob whole: reads all that there are, and gives every node that should have one and has none, or a damaged
-// one, the bytes of another.
+// Repairs one blob: reads all its replicas in full, and rewrites the missing and damaged ones from a good one.
 
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
@@ -17,7 +16,7 @@ export interface RepairBlobDeps {
   readonly behind: Pick<StaleMarks, 'note'>;
 }
 
-/** A node that cannot be written to is noted as behind, and fetches the blob when it can. */
+/** A replica that cannot be rewritten is marked stale, and fetches the blob by backfill later. */
 export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: AbortSignal): Promise<ChunkCondition> {
   const { map, nodes, behind } = deps;
   const group = partitionOf(map.placement, hash);
@@ -37,7 +36,8 @@ export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: A
     }
   };
   await Promise.all([...replicas, ...joining, ...leaving].map(look));
-  // A replica that has missed a standalone write may have the blob as a part. Copies of that one could be collected.
+  // Prefer a standalone source. A replica that missed a standalone write may have the blob as collectable, and copies
+  // of that could be garbage-collected.
   const isPart = (nodeId: string) => Number(!standalone.has(nodeId));
   const [source] = whole.sort((a, b) => isPart(a) - isPart(b) || map.distance(a) - map.distance(b));
   if (source === undefined) return { isWhole: false, mendedCopies: 0 };
@@ -69,7 +69,7 @@ async function copyTo(
     } finally {
       await handle.close();
     }
-    // Somebody may have deleted it everywhere while it was on its way.
+    // A cluster-wide delete may have overtaken the transfer.
     const [left] = await nodes.ask(source, (store) => store.stat([hash]));
     if (left === undefined) await nodes.ask(nodeId, (store) => store.delete([hash]));
     return left !== undefined;

@@ -1,6 +1,6 @@
-// Rebalancing in a cluster that keeps copies. Blobs move towards an even distribution by themselves; an operator who starts it says how
-// fast, and sees how far it is. This stands in the metadata, so that every node knows it, and no restart ends it. The rate
-// ends with its rebalance.
+// The operator's view of rebalancing in a replicated cluster. Blobs move towards an even distribution automatically;
+// starting a rebalance only sets a rate limit and a baseline for progress. Both are stored in the metadata, so they
+// apply on every node and survive restarts. The rate limit ends when the rebalance completes.
 
 import type { Clock } from '../../../base/clock.js';
 import type { RebalanceInfo, RebalanceStrategy } from '../../../cluster/cluster.js';
@@ -12,21 +12,21 @@ import type { KvStore, Operation } from '../../../meta/kv.js';
 
 export interface RebalancingCopiesDeps {
   readonly kv: Pick<KvStore, 'txn'>;
-  /** Those under `cluster/`. */
+  /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get'>;
   readonly clock: Pick<Clock, 'now'>;
-  /** Copies of groups that nodes have yet to fetch. */
+  /** The number of backfills that are still needed. */
   countMoves(): number;
-  /** Whether a node has yet to hand off a partition, also one whose drain waits. */
+  /** Whether any node has a hand-off left, including a node whose drain is blocked. */
   isHandingOff(): boolean;
-  /** Blobs in a group, on average. */
+  /** The average number of blobs in a partition. */
   blobsPerGroup(): Promise<number>;
 }
 
 interface RebalanceRow {
   /** Milliseconds of Unix time. */
   readonly startedAt: number;
-  /** Copies of groups that were to be moved then. */
+  /** The number of backfills that were needed at the start. */
   readonly moves: number;
   readonly blobsPerGroup: number;
   readonly bytesPerSecond?: number | undefined;
@@ -41,7 +41,7 @@ export class ReplicaRebalancing implements Rebalancing {
     this.#deps = deps;
   }
 
-  /** What all nodes together may move in a second; undefined for no limit. */
+  /** The rate limit for the whole cluster; undefined for none. */
   get bytesPerSecond(): number | undefined {
     return this.#row()?.bytesPerSecond;
   }
@@ -54,7 +54,7 @@ export class ReplicaRebalancing implements Rebalancing {
     return this.#infoOf(row);
   }
 
-  /** Removes the rate once the rebalance is done. To be called regularly by one node. */
+  /** Removes the rate limit once the rebalance is complete. One node must call this regularly. */
   async endIfDone(): Promise<void> {
     const { kv, rows } = this.#deps;
     const row = this.#row();
@@ -81,7 +81,7 @@ export class ReplicaRebalancing implements Rebalancing {
     }
     const { startedAt, blobsPerGroup } = row;
     const left = countMoves();
-    // Nodes that came or went since may have added some.
+    // Nodes that have joined or left since the start may have added moves.
     const moves = Math.max(row.moves, left);
     const done = moves - left;
     const now = clock.now();

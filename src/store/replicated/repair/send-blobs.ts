@@ -1,4 +1,4 @@
-// Sends blobs that this node has to where they belong.
+// Pushes local blobs to their replicas.
 
 import { allDone } from '../../../base/async/all-done.js';
 import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
@@ -8,15 +8,14 @@ import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 
 export interface SendBlobsDeps {
-  /** This node's own store. */
   readonly own: Pick<BlobStore, 'stat' | 'open'>;
-  /** The store of the whole cluster. */
+  /** The cluster-wide store. */
   readonly replicated: Pick<BlobStore, 'write'>;
-  /** As `CopyBlobsParts.places`. */
+  /** As `CopyBlobsDeps.transfers`. */
   readonly places: Semaphore;
 }
 
-/** Resolves when a majority of each blob's replicas has it, or when it is here no more. */
+/** Resolves when each blob is on a quorum, or no longer exists locally. */
 export async function sendBlobs(
   deps: SendBlobsDeps,
   hashes: readonly BlobHash[],
@@ -53,11 +52,10 @@ async function sendBlob(
 
 interface OpenCopy {
   readonly handle: BlobHandle;
-  /** The blob is only kept as a part of something else. */
   readonly collectable: true | undefined;
 }
 
-/** Undefined when the store has no copy. The caller closes the handle. */
+/** Opens a blob for copying, with its collectable flag. Undefined if it is missing. The caller closes the handle. */
 export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
   const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
   return handle && { handle, collectable: kept === undefined ? true : undefined };

@@ -1,20 +1,23 @@
-// What a sweep asks of each node.
+// A node's side of the two-phase delete (`delete/two-phase-delete.ts`).
 
 import type { DeletionCause } from '../../../base/deletion-cause.js';
 import type { BlobHash } from '../../../base/digest.js';
 
 export interface DeleteParticipant {
-  /** Has blobs count as missing for whoever would rely on them, until `endSweep`. Returns those that have to stay. */
+  /**
+   * Hides the blobs from callers that would rely on them, until `commitDelete`. Returns the blobs that the node
+   * refuses.
+   */
   condemn(sweep: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
-  /** Those of the blobs that clients of this node hold, or that work under way on it needs. */
+  /** The vote: returns the blobs that this node's clients or writes in progress hold. */
   findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
-  /** Deletes these blobs, and spares the others that the sweep has condemned. */
+  /** Deletes these blobs, and aborts the delete of the transaction's other blobs. */
   endSweep(sweep: string, unneeded: readonly BlobHash[]): Promise<SweptBlobs>;
 }
 
-/** Blobs that are in neither list were absent. */
+/** A blob in neither list did not exist. */
 export interface SweptBlobs {
   readonly deleted: readonly BlobHash[];
-  /** They have been stored again, or the node has forgotten the sweep. */
+  /** Not deleted, because they were written again or the node has aborted the transaction. */
   readonly spared: readonly BlobHash[];
 }

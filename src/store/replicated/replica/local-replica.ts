@@ -1,6 +1,7 @@
-// This node's own store, as all nodes of the cluster use it, this one included. It takes blobs only of groups that the node keeps: who
-// sends it others has an old placement, and must learn the new one. Work that compares this store with others can record what is
-// written and deleted meanwhile. Blobs that are to be deleted everywhere are first condemned: see `sweeps.ts`.
+// The local replica: this node's store as all nodes use it, including this one. It accepts blobs only for its own
+// partitions, which forces a sender with an outdated placement to refresh it. A backfill can record the writes and
+// deletes that happen while it compares replicas. The local replica is also a participant in two-phase deletes
+// (`delete/two-phase-delete.ts`).
 
 import { deferred } from '../../../base/async/deferred.js';
 import { untilTrue } from '../../../base/async/until-true.js';
@@ -28,7 +29,7 @@ import { ChangesUnderWay } from '../quorum/in-flight-changes.js';
 import type { DeleteParticipant, SweptBlobs } from './delete-participant.js';
 import { type CondemnedBlobsOptions, PendingDeletes } from './pending-deletes.js';
 
-/** What has happened to the blobs of a group since the recording began, by `hashKey`. */
+/** The blobs of a partition that were written or deleted since the recording began, by `hashKey`. */
 export interface Recording {
   readonly written: ReadonlySet<string>;
   readonly deleted: ReadonlySet<string>;
@@ -45,22 +46,22 @@ export interface LocalReplicaDeps {
   readonly store: BlobStore;
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** See `CondemnedBlobsOptions`. */
+  /** See `PendingDeletesOptions`. */
   readonly onDeleteLost: CondemnedBlobsOptions['onLost'];
-  /** Undefined where blobs stay until they are deleted. */
+  /** Undefined unless the store is a cache. */
   readonly leases?: StoredLeases | undefined;
-  /** See `CondemnedBlobsOptions`. */
+  /** See `PendingDeletesOptions`. */
   readonly pendingDeletesCount?: CondemnedBlobsOptions['count'];
 }
 
-/** What a cache has promised to those who rely on its blobs. */
+/** The leases of a cache: see `gc/leases.ts`. */
 export interface StoredLeases {
   give(hashes: readonly BlobHash[]): void;
-  /** Seconds since the last promise of the blob has ended; below 0 while it runs. */
+  /** Negative while the lease is active. */
   secondsSince(hash: BlobHash): number;
 }
 
-/** A write that another thread does. */
+/** A write that a worker thread performs. */
 export interface BegunWrite {
   /** Indexes of the blobs that it may write. */
   readonly admitted: readonly number[];
@@ -78,7 +79,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   readonly #clock: Pick<Clock, 'after'>;
   readonly #recordings = new Set<OpenRecording>();
   readonly #writes = new ChangesUnderWay();
-  /** Who writes one of their blobs waits for them. */
+  /** A write of one of their blobs waits for them. */
   readonly #deletions = new Set<Deletion>();
   readonly #condemned: PendingDeletes;
   readonly #leases: StoredLeases | undefined;
@@ -92,7 +93,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     this.#clock = clock;
   }
 
-  /** Grows after every write and every deletion. */
+  /** Incremented after every write and delete. */
   get changesCount(): number {
     return this.#changesCount;
   }
@@ -103,22 +104,22 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return { ...recording, stop: () => void this.#recordings.delete(recording) };
   }
 
-  /** Whether something of the group is being written that was announced. */
+  /** Whether an admitted write to the partition is in flight. */
   isWritten(group: number): boolean {
     return this.#writes.blobs.some((blob) => partitionOf(this.#map.placement, blob) === group);
   }
 
-  /** Resolves when such writes have ended that are under way. */
+  /** Waits for the admitted writes to the partition that are in flight now. */
   async writesSettled(group: number): Promise<void> {
     await this.#writes.settled((blob) => partitionOf(this.#map.placement, blob) === group);
   }
 
-  /** Stores a blob that another node has, in silence. */
+  /** Stores a blob copied from another replica, without the placement check and without recording the write. */
   writeCopy(source: BlobSource, options: WriteOptions): Promise<WriteResult> {
     return this.#counted(this.store.write(source, options));
   }
 
-  /** The same for many small ones. */
+  /** Like `writeCopy`, for a batch of small blobs. */
   writeCopies(blobs: readonly NamedBlob[], options: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     return this.#counted(this.store.writeMany(blobs, options));
   }
@@ -127,7 +128,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     return change.finally(() => this.#changesCount++);
   }
 
-  /** Deletes blobs, except those that were written since the recording began: their writers count on this copy. */
+  /** Deletes blobs, except those written since the recording began, because their writers rely on this replica. */
   async drop(hashes: readonly BlobHash[], { written }: Pick<Recording, 'written'>): Promise<number> {
     return this.#whileWritersWait(hashes, async (blobs) => {
       await this.#writes.settled((blob) => blobs.has(hashKey(blob)));
@@ -163,7 +164,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     );
     const written = this.#writtenNow();
     const staying = blobs.filter((blob, at) => {
-      // Whoever stores the blob at this moment does so after its deletion.
+      // A concurrent write counts as happening after an explicit delete.
       if (cause === 'ordered') return false;
       if (written.has(hashKey(blob)) || this.#condemned.has(blob)) return true;
       if (cause === 'unneeded') return kept[at] !== undefined;
@@ -198,7 +199,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   override async stat(hashes: readonly BlobHash[], options?: ReplicaStatOptions): Promise<(BlobStat | undefined)[]> {
-    // A promise comes before the look, so that who deletes sees either that, or that nobody was told of the blob.
+    // Grant the lease before the lookup: then either the evictor sees the lease, or this caller misses the blob.
     if (options?.reliedOn) this.#leases?.give(hashes);
     if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
     await this.#condemned.decided(hashes);
@@ -207,9 +208,8 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   /**
-   * For a write that another thread does. Resolves when it may begin, with what it may write, and a function that must be called in the
-   * end: with what was written, or without if it failed. `blobs` is undefined for a blob whose name is not known yet. Fails as `write`
-   * does.
+   * Admits a write that a worker thread performs. The worker must call `end` with the written blobs, or without an
+   * argument if the write failed. `blobs` is undefined if the hash is not known yet. Fails like `write`.
    */
   async beginWrite(blobs: readonly BlobHash[] | undefined): Promise<BegunWrite> {
     if (blobs === undefined) return { admitted: [0], end: (written = []) => this.#stored(written) };
@@ -220,7 +220,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
             written === undefined ? fail(new Error('the write has failed')) : succeed();
           resolve({ admitted, end });
         });
-      // Once it has begun, a failure is the other thread's to tell.
+      // Once the write is admitted, the worker reports its failures.
       this.#admit(blobs, write).catch(reject);
     });
   }
@@ -228,8 +228,8 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   override async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     const { expect } = options;
     if (expect?.size !== undefined) return this.#admit([expect.hash], () => super.write(source, options));
-    // A blob whose digest is not wholly known came to this node first, which sends it to where it belongs. That may take hours, and
-    // nobody waits for it.
+    // A blob without a full digest is staged on this node, which then replicates it. The upload may take hours, so no
+    // hand-off or delete waits for it.
     const written = await super.write(source, options);
     this.#stored([written.digest.hash]);
     return written;
@@ -244,12 +244,12 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
-    // Before the deletion, so that whoever looks afterwards cannot miss it.
+    // Record first, so that a concurrent backfill cannot miss the delete.
     this.#note(hashes, 'deleted', 'written');
     return this.#counted(super.delete(hashes, options));
   }
 
-  /** Others see these blobs from now on. */
+  /** Called once the blobs are visible. */
   #stored(hashes: readonly BlobHash[]): void {
     this.#changesCount++;
     this.#condemned.spare(hashes);
@@ -275,19 +275,19 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   }
 
   /**
-   * Begins to write those of the blobs that belong here and are not being deleted, by their indexes. Waits only until there is one: the
-   * others are put off. `conflict` if none belongs here.
+   * Starts `write` with the indexes of the blobs that belong on this node and are not being deleted. Waits only until
+   * there is at least one such blob; the others are deferred. Fails with `conflict` if none belongs here.
    */
   async #admit<T>(hashes: readonly BlobHash[], write: (admitted: readonly number[]) => Promise<T>): Promise<T> {
     const isWelcome = () => hashes.length === 0 || hashes.some((hash) => this.#keeps(hash));
     const onChange = (listener: () => void) => this.#map.onChange(listener);
     const isFree = (hash: BlobHash) => this.#keeps(hash) && this.#deletionOf(hash) === undefined;
     for (;;) {
-      // The sender may know more than this node, which then hears of it soon.
+      // The sender may have a newer placement, which this node will see shortly.
       if (!(await untilTrue(isWelcome, onChange, this.#clock, limits.placementLagMilliseconds))) {
         throw new CairnError(
           'conflict',
-          `${this.#map.self} does not keep these blobs: the sender has an old placement`,
+          `${this.#map.self} is not a replica for these blobs: the sender's placement is outdated`,
         );
       }
       const admitted = hashes.flatMap((hash, at) => (isFree(hash) ? [at] : []));

@@ -1,5 +1,6 @@
-// Blobs that a sweep has had this node hide from all who would rely on them, until it is decided whether they are deleted. Who asks
-// waits for that, and who stores one of them spares it. A sweep that is not heard of again ends by itself, and spares its blobs.
+// The participant's state in two-phase deletes: the prepared blobs of each transaction. A prepared blob is hidden from
+// callers that would rely on it; a lookup waits for the outcome, and a write aborts the blob's delete. A transaction
+// whose initiator falls silent is aborted after `pendingDeleteMilliseconds`.
 
 import { setMaxListeners } from 'node:events';
 import { type Clock, sleep } from '../../../base/clock.js';
@@ -17,9 +18,13 @@ interface Sweep {
 
 export interface CondemnedBlobsOptions {
   readonly clock: Pick<Clock, 'after'>;
-  /** Called before blobs are spared of which other nodes may have deleted their copies. Tried again when it fails. */
+  /**
+   * Called before a timed-out transaction is aborted, since other replicas may have committed it. Retried on failure.
+   */
   readonly onLost: (blobs: readonly BlobHash[]) => Promise<void>;
-  /** Shared with other threads: how many sweeps are under way. Without any, who relies on a blob need not ask this thread. */
+  /**
+   * The number of open transactions, in shared memory. While it is 0, workers need not consult this thread for lookups.
+   */
   readonly count?: Int32Array | undefined;
 }
 
@@ -41,10 +46,10 @@ export class PendingDeletes {
     return [...this.#sweeps.values()].some(({ blobs }) => blobs.has(key));
   }
 
-  /** To be called before it is looked up which blobs may go, so that other threads ask from then on. */
+  /** Call this before choosing the blobs to prepare, so that workers consult this thread from then on. */
   begin(name: string, cause: DeletionCause): void {
     const sweep: Sweep = { cause, blobs: new Map(), ending: new AbortController() };
-    // Any number of calls may wait for its end.
+    // Any number of lookups may wait for the transaction.
     setMaxListeners(0, sweep.ending.signal);
     this.#sweeps.set(name, sweep);
     this.#tellCount();
@@ -76,12 +81,12 @@ export class PendingDeletes {
     }
   }
 
-  /** Undefined for a sweep that has ended. */
+  /** Undefined if the transaction has ended. */
   causeOf(name: string): DeletionCause | undefined {
     return this.#sweeps.get(name)?.cause;
   }
 
-  /** Those of the blobs that the sweep has condemned, and nobody has spared. */
+  /** Returns the blobs that are still prepared in the transaction. */
   left(name: string, blobs: readonly BlobHash[]): BlobHash[] {
     const sweep = this.#sweeps.get(name);
     return sweep === undefined ? [] : blobs.filter((blob) => sweep.blobs.has(hashKey(blob)));
@@ -97,7 +102,7 @@ export class PendingDeletes {
     this.#tellCount();
   }
 
-  /** Resolves when it is decided which of the blobs stay, or when that takes too long. */
+  /** Waits for the outcome of each transaction that has prepared one of the blobs, up to a timeout. */
   async decided(asked: readonly BlobHash[]): Promise<void> {
     for (const { blobs, ending } of [...this.#sweeps.values()]) {
       if (!asked.some((blob) => blobs.has(hashKey(blob)))) continue;

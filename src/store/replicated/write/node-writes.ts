@@ -1,5 +1,6 @@
-// Takes small blobs to the nodes that keep them. What comes in one turn of the event loop goes to a node together, whoever writes it,
-// since a call costs more than a small blob. Each writer waits for its own nodes alone: one that hangs holds up only those who need it.
+// Batches small writes by replica. The blobs of all writers in one event loop turn go to a node in one call, since a
+// call costs more than a small blob. Each writer waits only for its own replicas, so a stalled node delays only the
+// writers that need it.
 
 import { refuseWhenCanceled, unlessCanceled } from '../../../base/async/interruptible.js';
 import { BatchedWrites } from '../../../base/batched-writes.js';
@@ -12,10 +13,10 @@ import { isPutOff } from '../quorum/deferred-blobs.js';
 export class NodeWrites {
   readonly #self: string;
   readonly #nodes: Pick<NodeStores, 'ask'>;
-  /** By the names of the nodes, for parts and for what is kept for its own sake. */
+  /** The batches of collectable and of standalone blobs, by node id. */
   readonly #parts = new Map<string, BatchedWrites>();
   readonly #others = new Map<string, BatchedWrites>();
-  /** Sends what has been gathered. */
+  /** The functions that send the current batches. */
   #due: (() => void)[] = [];
 
   constructor(self: string, nodes: Pick<NodeStores, 'ask'>) {
@@ -23,7 +24,7 @@ export class NodeWrites {
     this.#nodes = nodes;
   }
 
-  /** As the node's own `writeMany`. */
+  /** Like `writeMany` of the node's store. */
   async writeMany(
     nodeId: string,
     blobs: readonly NamedBlob[],
@@ -31,7 +32,8 @@ export class NodeWrites {
   ): Promise<(WriteResult | CairnError)[]> {
     refuseWhenCanceled(signal);
     const write = () => this.#write(nodeId, blobs, { collectable, signal });
-    // This node's own store reads the bytes until it is done. Others refuse what their senders have changed since.
+    // A local write cannot be abandoned, because it reads the caller's buffers until it ends. A remote node rejects
+    // bytes that the caller has changed since.
     if (nodeId === this.#self) return write();
     return this.#nodes.ask(nodeId, () => unlessCanceled(write(), signal), signal);
   }
@@ -63,7 +65,7 @@ export class NodeWrites {
     return gathered;
   }
 
-  /** To all nodes at the same moment: a deletion of the same blob comes after it on each of them, or before. */
+  /** Sends all nodes' batches together, so that a delete of the same blob is ordered the same way on every replica. */
   #sendLater(send: () => void): void {
     this.#due.push(send);
     if (this.#due.length > 1) return;

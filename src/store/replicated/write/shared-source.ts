@@ -1,26 +1,26 @@
-// Gives one stream to several readers, piece by piece. The next piece is asked for when every reader is done with the last one, since
-// its memory may then be used again. A reader that holds up the others for too long is left behind.
+// Tees one stream to several readers in lockstep. The next piece is read only when every reader has finished the last
+// one, because the source may reuse its buffer. A reader that stalls the others for too long is dropped.
 
 import { Interruptible } from '../../../base/async/interruptible.js';
 import type { Clock } from '../../../base/clock.js';
 import { limits } from '../../../base/limits.js';
 import { tooSlow } from '../peers/node-stores.js';
 
-/** A process that was frozen finds its timer over, though nobody was slow. So the time is measured in parts, of which it costs one. */
+/** The stall timeout is measured in this many steps, so that a pause of this process costs a reader only one step. */
 const patienceParts = 4;
 
 interface Reader {
-  /** Resolves what the reader waits for; undefined while it works on a piece. */
+  /** Resolves the reader's pending `next`; undefined while the reader is processing a piece. */
   take: ((piece: Promise<IteratorResult<Uint8Array>>) => void) | undefined;
-  /** Aborted when the reader is left behind. */
+  /** Aborted when the reader is dropped. */
   readonly leaving: AbortController;
 }
 
 export interface SharedPieces {
   readonly pieces: AsyncIterable<Uint8Array>;
-  /** Raised when the others go on without this reader. */
+  /** Aborts when this reader is dropped for being too slow. */
   readonly left: AbortSignal;
-  /** To be called when the reader needs no more, so that the others do not wait for it. */
+  /** Call this when the reader is finished, so that the others do not wait for it. */
   leave(): void;
 }
 
@@ -36,12 +36,12 @@ export class SharedSource {
     this.#clock = clock;
   }
 
-  /** What the source itself failed with. */
+  /** The error of the source itself, if it has failed. */
   get failure(): { readonly reason: unknown } | undefined {
     return this.#failure;
   }
 
-  /** All readers must be made before the first begins to read. */
+  /** All readers must be created before any of them starts to read. */
   reader(): SharedPieces {
     const reader: Reader = { take: undefined, leaving: new AbortController() };
     this.#readers.add(reader);
@@ -67,7 +67,7 @@ export class SharedSource {
     return { pieces, left: reader.leaving.signal, leave };
   }
 
-  /** Ends the wait for a source that nobody needs any more. */
+  /** Stops waiting for the source. */
   abandon(): void {
     this.#cancelPatience?.();
     this.#source.abandon();

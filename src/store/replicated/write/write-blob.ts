@@ -1,6 +1,6 @@
-// Writes one blob to all nodes that should have it, whatever is known of it beforehand. What has a digest, or is short enough to be held
-// in memory, goes to all at once. Of another stream only the last byte tells where it belongs, so this node takes it in first, and the
-// others copy it. While this node's disk is nearly full, another node takes it in.
+// Chooses how to replicate one blob. A blob with a known digest, or one small enough to buffer, is sent to all replicas
+// concurrently. The partition of any other stream is known only after its last byte, so this node stages it locally and
+// then copies it to the replicas. If this node's disk is nearly full, another node stages it.
 
 import { interruptible, refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
@@ -27,10 +27,10 @@ export async function writeBlob(
   refuseWhenCanceled(signal);
   if (source instanceof Uint8Array) return writeBytes(deps, source, options);
   if (expect?.size === undefined || expect.size > limits.packedBlobBytesMax) {
-    // To ask for a small one would cost as much as to send it.
+    // Check for an existing blob first. For a small blob the check would cost as much as the write.
     const present = expect && (await findPresent(deps, expect, options));
     if (present !== undefined) return present;
-    // Nodes are sent a blob by its whole digest.
+    // Replicas need the full digest, including the size.
     if (expect?.size !== undefined) return writeStream(deps, source, options);
   }
   const start = await readStart(source, limits.packedBlobBytesMax, signal);
@@ -87,15 +87,15 @@ async function writeStream(
         try {
           return await store.write(pieces, { expect, collectable, signal: AbortSignal.any([stopped, left]) });
         } catch (error) {
-          // A node that hangs is left alone for a while.
+          // `tooSlow` makes `NodeStores` back off the stalled node.
           if (left.aborted) throw left.reason;
-          // The node is not to blame.
+          // The failure is not the node's fault.
           if (shared.failure !== undefined) {
-            throw new CairnError('canceled', 'the source has failed', { cause: error });
+            throw new CairnError('canceled', 'the source stream failed', { cause: error });
           }
           throw error;
         } finally {
-          // A node that cannot be reached has not asked for anything.
+          // An unreachable node never starts reading, so it has to leave explicitly.
           leave();
         }
       };
@@ -114,7 +114,7 @@ async function writeUnnamed(deps: WriteCopiesDeps, source: LongStream, options: 
   const replicasCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreReplicas(replicasCount, options);
   const { expect, size, collectable, signal } = options;
-  // The check is for nodes of release 0.2.0, which cannot take a stream in for another.
+  // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
   const standIn = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
   let holder = (isShort ? standIn() : undefined) ?? map.self;
@@ -137,7 +137,7 @@ function nearestWriter({ map, nodes }: WriteCopiesDeps): string | undefined {
   return able.sort((a, b) => cost(a) - cost(b))[0];
 }
 
-/** Copies a blob that `holder` has taken in to all that should have it. Unless the holder is one of them, its copy is then deleted. */
+/** Replicates a blob that is staged on `holder`, and then deletes the staged copy unless the holder is a replica. */
 export async function spreadBlob(
   deps: WriteCopiesDeps,
   written: WriteResult,
@@ -147,7 +147,7 @@ export async function spreadBlob(
   const { map, nodes } = deps;
   const { digest } = written;
   if (digest.size === 0) return written;
-  // While it is open it can be read, even if another write of the same bytes has ended, and has it deleted here.
+  // An open handle stays readable even if a concurrent write of the same blob deletes the staged copy.
   const handle = await nodes.ask(holder, (store) => store.open(digest.hash));
   if (handle === undefined) {
     const present = await findPresent(deps, digest, options);
@@ -160,7 +160,7 @@ export async function spreadBlob(
     return store.write(blobPieces(handle), { expect: digest, collectable: options.collectable, signal: stopped });
   };
   const answer = await writeCopies(deps, digest.hash, options, () => copy).finally(() => handle.close());
-  // Only now: until others have it, this may be its only copy.
+  // Only now: until the replicas had the blob, the staged copy may have been the only one.
   const { replicas, joining } = groupAt(map, digest.hash).group;
   if (![...replicas, ...joining].includes(holder)) {
     await nodes.ask(holder, (store) => store.delete([digest.hash]));
@@ -172,13 +172,13 @@ type StreamStart = { readonly isWhole: true; readonly bytes: Uint8Array } | Long
 
 interface LongStream {
   readonly isWhole: false;
-  /** All of the stream, from its first byte on. Undefined once a reader has gone beyond the start that is in memory. */
+  /** The stream from its first byte. Undefined once a reader has consumed more than the buffered start. */
   read(): AsyncIterable<Uint8Array> | undefined;
-  /** Must be called in the end. Does not wait for a source that stalls. */
+  /** Must always be called. Does not wait for a stalled source. */
   close(): void;
 }
 
-/** Reads until the end, or until there are more than `bytesMax` bytes. */
+/** Buffers the stream until it ends or exceeds `bytesMax` bytes. */
 async function readStart(
   source: AsyncIterable<Uint8Array>,
   bytesMax: number,
@@ -188,7 +188,7 @@ async function readStart(
   const pieces: Uint8Array[] = [];
   let length = 0;
   for (let next = await rest.next(); !next.done; next = await rest.next()) {
-    // Not by `slice`, which shares memory when the piece is a `Buffer`.
+    // Copy the piece: `slice` would share the memory of a `Buffer`.
     pieces.push(new Uint8Array(next.value));
     length += next.value.length;
     if (length > bytesMax) return longStream(pieces, rest);

@@ -1,5 +1,5 @@
-// Has blobs written to all nodes that should have them. The answer comes when enough copies are durable, and after whoever missed the
-// write was noted as behind.
+// Quorum writes. A blob is sent to all its replicas and joining nodes. The write is acknowledged once it is durable on
+// a quorum, and the nodes that missed it are marked stale.
 
 import { untilTrue } from '../../../base/async/until-true.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
@@ -25,19 +25,19 @@ export interface WriteCopiesDeps extends GroupNodesDeps {
   readonly clock: Clock;
   readonly changes: ChangesUnderWay;
   readonly writes: NodeWrites;
-  /** Of this node's disk. Undefined for a store that has none. */
+  /** The free space on this node's disk. Undefined for a store without a disk. */
   readonly freeBytes?: () => Promise<number>;
 }
 
-/** Writes one copy. */
+/** Writes the blob to one node. */
 export type WriteCopy = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
 export interface WriteCopiesOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
-  /** The source can be read once, so that a failure is final. */
+  /** Disables the retry, for example because the source can be read only once. */
   readonly isLast?: boolean;
 }
 
-/** `writerFor` is told which nodes get the blob, before the first write begins. */
+/** `writerFor` is called with the target nodes before any write begins. */
 export function writeCopies(
   deps: WriteCopiesDeps,
   hash: BlobHash,
@@ -70,7 +70,7 @@ async function writeToAll(
     if (hasMoved(copies)) await nextPlacementAfter(deps, placementRevision);
     return resultAfter(copies.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
   }
-  // Also where more were wanted: whoever wants fewer finds this blob, and relies on it.
+  // Mark stale replicas even if the writer wanted more than a majority: other callers can find the blob and rely on it.
   if (verdictOn(group, majority(group), copies) === 'enough') {
     refuseWhenCutOff(map);
     const [isOnMost] = await noteMissed(deps, [{ hash, done: copies.done }]);
@@ -83,7 +83,9 @@ async function writeToAll(
   return resultOf(group, copies.done);
 }
 
-/** For nodes that keep the blob since others have it, whose source may be at its end. */
+/**
+ * Writes to new replicas after a placement change. Copies from a finished replica, since the source may be consumed.
+ */
 function copyFrom(
   { nodes }: WriteCopiesDeps,
   done: ReadonlyMap<string, WriteResult>,
@@ -100,7 +102,7 @@ function copyFrom(
   };
 }
 
-/** The same for many blobs in memory, each node getting all of its own together. */
+/** The quorum write for a batch of blobs in memory, with one call per node. */
 export function writeManyCopies(
   deps: WriteCopiesDeps,
   blobs: readonly NamedBlob[],
@@ -121,7 +123,7 @@ async function writeManyToAll(
   const { map, writes, clock } = deps;
   const { placementRevision } = map;
   const refused: (CairnError | undefined)[] = [];
-  /** Indexes of blobs by the node that should get them. */
+  /** The indexes of the blobs, by target node. */
   const batches = new Map<string, number[]>();
   const groups = blobs.map(({ digest }) => groupAt(map, digest.hash).group);
   const needed: number[] = [];
@@ -158,7 +160,7 @@ async function writeManyToAll(
   });
   const judge = (at: number): Verdict =>
     refused[at] === undefined ? verdictOn(groups[at]!, needed[at]!, results[at]!) : 'over';
-  // Without the writer's signal: whoever has missed a blob must be noted, also if nobody waits for the answer any more.
+  // Ignores the writer's signal: replicas that miss a blob must be marked stale even if the writer has canceled.
   await gatherCopies(attempts, () => verdictOnAll(blobs.length, judge), clock);
   refuseWhenCutOff(map);
   const answers = results.map(({ done, failed }, at): WriteResult | CairnError => {
@@ -188,7 +190,7 @@ async function writeManyToAll(
   return answers;
 }
 
-/** Resolves when this node knows a later placement, or when that takes too long. */
+/** Waits for a placement newer than `revision`, up to a timeout. */
 async function nextPlacementAfter({ map, clock }: WriteCopiesDeps, revision: number): Promise<void> {
   const isLater = () => map.placementRevision > revision;
   await untilTrue(isLater, (listener) => map.onChange(listener), clock, limits.placementLagMilliseconds);
