@@ -5,7 +5,7 @@ import { ensureClusterId } from '../../src/cluster/cluster-id.js';
 import { LevelKv } from '../../src/meta/level-kv.js';
 import { withDirectory } from '../support/local-store.js';
 
-it('a cluster has one id, whoever makes it up', () =>
+it('nodes that create the cluster id concurrently agree on it', () =>
   withDirectory(async (directory) => {
     const kv = await LevelKv.open({ directory: join(directory, 'kv'), nodeId: 'here' });
     try {

@@ -15,7 +15,7 @@ const statesKnownTo = async (node: SimulatedNode) =>
   (await node.member.known()).map(({ nodeId, state }) => `${nodeId} ${state}`);
 
 describe('the nodes of a cluster', () => {
-  it('know each other, and any of them how each is', async () => {
+  it('see each other, and any of them reports the state of all', async () => {
     for (const node of await threeNodes()) {
       expect(statesSeenBy(node)).toEqual(['a online', 'b online', 'c online']);
       const known = await node.member.known();
@@ -24,7 +24,7 @@ describe('the nodes of a cluster', () => {
     expect(cluster.errors).toEqual([]);
   });
 
-  it('see that one does not answer, and that it is back', async () => {
+  it('detect that a node has stopped responding, and that it is back', async () => {
     const [a, b, c] = (await threeNodes()) as [SimulatedNode, SimulatedNode, SimulatedNode];
     c.isFrozen = true;
     await cluster.pass(5000);
@@ -40,7 +40,7 @@ describe('the nodes of a cluster', () => {
     expect(await statesKnownTo(b)).toEqual(['a online', 'b online', 'c online']);
   });
 
-  it('hear at once of one that was stopped properly', async () => {
+  it('see a clean shutdown immediately', async () => {
     const [a, b] = await threeNodes();
     await a!.close();
     await cluster.pass(2000);
@@ -48,7 +48,7 @@ describe('the nodes of a cluster', () => {
     expect(cluster.stewards).toEqual(['b']);
   });
 
-  it('stop in time when the metadata does not answer', async () => {
+  it('stop in time when the metadata does not respond', async () => {
     const [, b] = await threeNodes();
     cluster.kv.txn = () => new Promise(() => {});
     const closing = b!.member.close();
@@ -56,7 +56,7 @@ describe('the nodes of a cluster', () => {
     await closing;
   });
 
-  it('write the capacity anew when it has changed by much', async () => {
+  it('update their capacity after a large change', async () => {
     const [a, b] = await threeNodes();
     b!.stats = { ...b!.stats, capacityBytes: 1050 };
     await cluster.pass(4000);
@@ -66,7 +66,7 @@ describe('the nodes of a cluster', () => {
     expect(a!.nodes.find('b')?.capacityBytes).toBe(1200);
   });
 
-  it('do not take each other for lost when all of them slept', async () => {
+  it('do not declare each other offline after all of them were paused', async () => {
     const [a, ...others] = (await threeNodes()) as [SimulatedNode, ...SimulatedNode[]];
     const before = a.nodes.list();
     for (const { clock } of [a, ...others]) clock.advance(3_600_000);
@@ -75,8 +75,8 @@ describe('the nodes of a cluster', () => {
   });
 });
 
-describe('a name', () => {
-  it('belongs to the node that has it, until that is offline', async () => {
+describe('a node id', () => {
+  it('cannot be taken until its node is offline', async () => {
     const [a, , c] = await threeNodes();
     await cluster.add('c', 'http://other:9000');
     await cluster.pass(4000);
@@ -87,7 +87,7 @@ describe('a name', () => {
     expect(a!.nodes.find('c')).toMatchObject({ url: 'http://other:9000', state: 'online' });
   });
 
-  it('is free when its node was removed, and the node stays away until it is started again', async () => {
+  it('is free once its node is removed, and the node does not rejoin until it restarts', async () => {
     const [a, , c] = await threeNodes();
     await a!.nodes.remove('c');
     await cluster.pass(10_000);
@@ -99,14 +99,14 @@ describe('a name', () => {
   });
 });
 
-describe('a steward', () => {
-  it('that is lost has a successor, whose word counts', async () => {
+describe('a coordinator', () => {
+  it('that fails is replaced, and fenced off by its successor', async () => {
     const [a, b] = (await threeNodes()) as [SimulatedNode, SimulatedNode];
     a.isFrozen = true;
     await cluster.pass(6000);
     expect(cluster.stewards).toEqual(['a']);
     await cluster.pass(6000);
-    // Its clock stands still, so the first one believes that it is still the steward.
+    // Its clock is stopped, so the first node still believes that it is the coordinator.
     expect(cluster.stewards).toEqual(['a', 'b']);
     expect([a.member.turn, b.member.turn]).toEqual([1, 2]);
     await a.nodes.setOnline('c', false, [a.member.compare()]);
@@ -116,17 +116,17 @@ describe('a steward', () => {
     a.isFrozen = false;
     await cluster.pass(2000);
     expect(cluster.stewards).toEqual(['b']);
-    expect(() => a.member.compare()).toThrow('does not look after');
+    expect(() => a.member.compare()).toThrow('is not the coordinator');
   });
 
-  it('does not answer those who mean another', async () => {
+  it('rejects calls for another term', async () => {
     const [a, b] = await threeNodes();
     await expect(a!.member.reports(2)).rejects.toMatchObject({ code: 'unavailable' });
     await expect(b!.member.reports(1)).rejects.toMatchObject({ code: 'unavailable' });
     await expect(a!.member.heartbeat(1, 'd', a!.stats)).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('that nobody reaches takes nobody for lost, and leaves its office to another', async () => {
+  it('that is unreachable resigns instead of declaring its peers offline', async () => {
     const [a, b, c] = (await threeNodes()) as [SimulatedNode, SimulatedNode, SimulatedNode];
     a.isDeaf = true;
     for (let seconds = 0; seconds < 60; seconds++) {
@@ -135,7 +135,7 @@ describe('a steward', () => {
     }
     expect(cluster.stewards).toEqual(['b']);
     expect(cluster.errors.at(-1)).toMatchObject({
-      message: expect.stringContaining('reach this one at http://a:9000?'),
+      message: expect.stringContaining('reach this node at http://a:9000'),
     });
     await b.close();
     for (let seconds = 0; seconds < 60; seconds++) {
@@ -145,7 +145,7 @@ describe('a steward', () => {
     expect(cluster.stewards).toEqual(['c']);
   });
 
-  it('that is alone takes the others for lost after a while', async () => {
+  it('that is the only survivor eventually declares its peers offline', async () => {
     const [a, ...others] = (await threeNodes()) as [SimulatedNode, ...SimulatedNode[]];
     for (const other of others) other.isFrozen = true;
     await cluster.pass(35_000);
@@ -155,9 +155,9 @@ describe('a steward', () => {
     expect(statesSeenBy(a)).toEqual(['a online', 'b online', 'c online']);
   });
 
-  it('keeps its office when the metadata could not be reached for a while', async () => {
+  it('stays in office after a metadata outage', async () => {
     const [, b] = await threeNodes();
-    // What `b` sees of the steward's row is old, but it knows that.
+    // `b` has an outdated view of the coordinator's row, and knows that it is outdated.
     await b!.rows.close();
     await cluster.pass(20_000);
     expect(cluster.stewards).toEqual(['a']);

@@ -4,7 +4,7 @@ import { encodeSettings } from '../../src/cluster/settings.js';
 import { prefixRange, textKey } from '../../src/meta/keys.js';
 import { memoryKv } from '../support/accounts.js';
 
-it('forgets the name that the machine had, and has copies made unless somebody has decided that', async () => {
+it('forgets the old node id, and enables replication unless settings exist', async () => {
   const kv = await memoryKv();
   const all = async () => {
     const { items } = await kv.range(prefixRange(textKey('')));

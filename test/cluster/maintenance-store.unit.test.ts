@@ -7,7 +7,7 @@ import { MemoryStore } from '../../src/store/cas/memory-store.js';
 const bytes = Buffer.from('hello');
 const digest = digestBlob(bytes);
 
-it('a store in maintenance takes nothing new, and answers all else', async () => {
+it('a store in maintenance rejects writes and serves everything else', async () => {
   let isInMaintenance = false;
   const store = new MaintenanceStore(new MemoryStore(), {
     refuseWrites() {
@@ -25,7 +25,7 @@ it('a store in maintenance takes nothing new, and answers all else', async () =>
   await store.write(bytes);
 });
 
-it('a write that is under way when maintenance begins is refused', async () => {
+it('a write in flight when maintenance begins is rejected', async () => {
   let isInMaintenance = false;
   const store = new MaintenanceStore(new MemoryStore(), {
     refuseWrites() {

@@ -5,7 +5,7 @@ import { Nodes } from '../../src/cluster/nodes.js';
 import { FollowedRows } from '../../src/meta/followed-rows.js';
 import { openMemoryKv } from '../support/retained.js';
 
-it('refuses writes for all nodes only when none takes any', async () => {
+it('rejects writes for the cluster only when all nodes are in maintenance', async () => {
   const kv = await openMemoryKv();
   const rows = await FollowedRows.open({ kv, clock: systemClock, prefix: 'cluster/', onFailed() {} });
   const nodes = new Nodes({ kv, rows, clock: systemClock, random: systemRandom });

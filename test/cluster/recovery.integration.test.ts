@@ -18,7 +18,7 @@ const ended = (recovery: Recovery, taskId: string) =>
   expect.poll(() => recovery.find(taskId)).toMatchObject({ state: 'completed' });
 
 describe('recovery', () => {
-  it('reads every chunk whole', async () => {
+  it('reads every chunk in full', async () => {
     const { store, recovery } = await setUp();
     const { digest } = await store.write(new Uint8Array(3 * limits.readBytesMax + 5));
     let bytes = 0;
@@ -32,7 +32,7 @@ describe('recovery', () => {
     expect(store.openHandles).toBe(0);
   });
 
-  it('tells which are damaged or went away', async () => {
+  it('reports damaged and missing chunks', async () => {
     const { store, chunks, recovery } = await setUp();
     let reads = 0;
     store.beforeRead = async () => {
@@ -46,7 +46,7 @@ describe('recovery', () => {
     expect(store.openHandles).toBe(0);
   });
 
-  it('does the urgent first, and takes a bounded number', async () => {
+  it('runs urgent tasks first, and bounds its queue', async () => {
     const { store, chunks, recovery } = await setUp();
     let release = () => {};
     const held = new Promise<void>((resolve) => {
@@ -66,7 +66,7 @@ describe('recovery', () => {
     expect(order.at(-1)).toBe(1);
   });
 
-  it('begins nothing for a chunk that is not here', async () => {
+  it('starts no task for a missing chunk', async () => {
     const { chunks, recovery, store } = await setUp();
     const error = await recovery
       .start([...chunks, toHash(new Uint8Array(32))], 'high')
@@ -76,7 +76,7 @@ describe('recovery', () => {
     expect(() => recovery.find('t_none')).toThrow(CairnError);
   });
 
-  it('ends when it is closed', async () => {
+  it('stops when it is closed', async () => {
     const { store, chunks, recovery } = await setUp();
     let reads = 0;
     store.onRead = () => reads++;

@@ -163,11 +163,11 @@ export class OrderedDeletions {
       deletion.reject(error);
     };
     try {
-      const needed = await this.#deps.needed.find(await this.#presentIn(asking, refuse));
+      const roots = await this.#deps.needed.find(await this.#presentIn(asking, refuse));
       this.followSoon();
       for (const deletion of asking) {
-        const blobs = deletion.hashes.filter((hash) => needed.has(hashKey(hash)));
-        if (blobs.length > 0) refuse(deletion, await refusal(blobs, needed.get(hashKey(blobs[0]!))!));
+        const blobs = deletion.hashes.filter((hash) => roots.has(hashKey(hash)));
+        if (blobs.length > 0) refuse(deletion, await refusal(blobs, roots.get(hashKey(blobs[0]!))!));
       }
     } catch (error) {
       for (const deletion of asking) refuse(deletion, error);

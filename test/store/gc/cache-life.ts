@@ -1,8 +1,8 @@
-// One life of a cache on a disk that crashes, with everybody at work who stores, asks, deletes, collects and evicts, and one
-// sentence that must hold: what was reported present, until the promise ends, and what a root reaches can be read.
+// Deterministic simulation of a cache on a disk that crashes, with concurrent writes, lookups, deletes, GC and
+// eviction. The invariant: a blob that was reported present is readable until its lease expires, and so is every
+// reachable blob.
 //
-// All of it is in memory, time passes with the turns of the event loop, and the seed decides everything: a seed that fails once
-// fails again.
+// Everything is in memory, time advances with the event loop, and the seed determines the whole run.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { type BlobHash, type Digest, hashHex, hashKey } from '../../../src/base/digest.js';
@@ -25,28 +25,28 @@ import { memoryPlace, openRetainedOver } from '../../support/retained.js';
 import { file, sorted } from '../../support/trees.js';
 
 const keepSeconds = 4;
-/** Few, so that blobs share them. */
+/** Few, so that blobs share cells. */
 const leaseCellsCount = 64;
 const bytesMax = 110_000;
 const segmentBytesTarget = 40_000;
 const contentsCount = 40;
 const contentBytesMax = 10_000;
-/** Of which one is the last in half of the lives. */
+/** In half of the runs the machine crashes at one of these. */
 const operationsCount = 100;
-/** What each of those does who are at work in a life. */
+/** The number of steps of each actor in a run. */
 const stepsCount = 10;
-/** What passes in one turn of the event loop. */
+/** The simulated time per event loop turn. */
 const turnMilliseconds = 20;
 
-/** What the simulation must notice. */
-export type PlantedBug = 'promises end early' | 'trees are forgotten' | 'roots are read at two moments';
+/** Bugs that the simulation must detect. */
+export type PlantedBug = 'leases end early' | 'trees are forgotten' | 'roots are read at two revisions';
 
 interface Content {
   readonly digest: Digest;
   readonly bytes: Uint8Array;
 }
 
-/** All lives draw from these, which are cut from the same bytes, so that some of them share chunks. */
+/** Contents for all runs. They are slices of the same bytes, so some of them share chunks. */
 const allContents: readonly Content[] = (() => {
   const random = seededRandom(1);
   const source = random.bytes(20 * contentBytesMax);
@@ -57,7 +57,7 @@ const allContents: readonly Content[] = (() => {
   });
 })();
 
-/** What a full cache answers, and a store that somebody else is changing. Everything else is a mistake. */
+/** The errors that a full cache or a concurrent change may cause. Any other error is a bug. */
 const refusals = ['no_space', 'failed_precondition', 'conflict', 'not_found'];
 
 export class CacheLife {
@@ -65,21 +65,21 @@ export class CacheLife {
   readonly #bug: PlantedBug | undefined;
   readonly #contents: readonly Content[];
   readonly #place = memoryPlace();
-  /** Until when blobs have to stay, by `hashKey`. */
+  /** The lease expiry of each blob, by `hashKey`. */
   readonly #promised = new Map<string, { readonly hash: BlobHash; readonly until: number }>();
-  /** What roots reach: of versions of files their bytes, of trees and pins their blobs. */
+  /** What the roots reference: the bytes of file versions, and the blobs of trees and pins. */
   readonly #files = new Map<string, Uint8Array>();
   readonly #holders = new Map<string, readonly BlobHash[]>();
-  /** What uploads will have when they are complete. */
+  /** The full contents of the unfinished uploads. */
   readonly #sessions = new Map<string, Uint8Array>();
   /** Files and versions that were deleted, or may have been. */
   readonly #deleted = new Set<string>();
-  /** How often the deletion of a blob has begun or ended, by `hashKey`. */
+  /** How often a delete of each blob has begun or ended, by `hashKey`. */
   readonly #removals = new Map<string, number>();
   #disk: Disk;
   #rows = new ForgetfulRowDb();
   #clock = new ManualClock();
-  /** What a clean stop has saved. */
+  /** The state that a clean shutdown has saved. */
   #savedPromises: SharedLeases | undefined;
   #machine!: Awaited<ReturnType<CacheLife['start']>>;
   #names = 0;
@@ -88,19 +88,19 @@ export class CacheLife {
     this.#random = random;
     this.#bug = bug;
     this.#disk = emptyDisk(random.below(1e9));
-    // More than there is room for, and few enough for files, trees and clients to share them.
+    // More than fit into the cache, but few enough that files, trees and clients share them.
     this.#contents = Array.from({ length: contentsCount }, () => random.pick(allContents));
   }
 
   async start() {
-    // The time of a new process begins anew; what ran before it runs on.
+    // A new process restarts the lease clock, but earlier leases stay valid.
     const clock = this.#clock;
     const random = seededRandom(this.#random.below(1e9));
     const shared = this.#savedPromises ?? shareLeases(keepSeconds, leaseCellsCount);
     this.#savedPromises = undefined;
     const leases = new Leases(shared);
     const evictor = new Evictor({ clock, random, bytesMax, leases, onEvicted: () => {}, onFailed: () => {} });
-    if (this.#bug === 'promises end early') leases.endOf = () => 0;
+    if (this.#bug === 'leases end early') leases.endOf = () => 0;
     const local = await openStoreIn('/data', {
       ...{ fs: this.#disk.fs, index: this.#disk.index.home(), clock, random, quota: evictor, segmentBytesTarget },
       maintenanceIntervalMilliseconds: 1000,
@@ -110,13 +110,13 @@ export class CacheLife {
       ...{ clock, random, plain: local, rows: this.#rows, place: this.#place },
       adapt: (store, holds) => new LeasingStore({ store, leases: new Leases(shared), holds }),
       forgets: this.#bug === 'trees are forgotten' ? 'trees' : undefined,
-      adaptNeeded: this.#bug === 'roots are read at two moments' ? readOnce : undefined,
+      adaptNeeded: this.#bug === 'roots are read at two revisions' ? readOnce : undefined,
     });
     evictor.start({ store: local, retaining: retained.store });
     return { ...retained, evictor, shared };
   }
 
-  /** Fails when the sentence does not hold. */
+  /** Fails if the invariant is violated. */
   async run(): Promise<void> {
     let isOver = false;
     const pass = () => {
@@ -149,7 +149,7 @@ export class CacheLife {
     }
   }
 
-  /** The machine stops in the middle of an operation on its disk. */
+  /** Crashes the machine in the middle of a disk operation. */
   #crashAt(number: number): void {
     const { fs } = this.#disk;
     fs.inject = (operation) => {
@@ -169,7 +169,7 @@ export class CacheLife {
   }
 
   async #stop(): Promise<void> {
-    // Whatever still runs in the old process sees neither the new disk nor its clock.
+    // Work that still runs in the old process sees neither the new disk nor the new clock.
     this.#disk.fs.stop();
     this.#disk = crashDisk(this.#disk, this.#random.below(1e9));
     this.#rows = await this.#rows.crash(this.#random);
@@ -195,7 +195,7 @@ export class CacheLife {
     ...[this.#sync, this.#pin, this.#release, this.#release, this.#collect, this.#wait],
   ];
 
-  /** Remembers what was answered, unless the machine had stopped before, or somebody has deleted the blob meanwhile. */
+  /** Records the leases that a call has granted, unless the machine has crashed or the blob was deleted meanwhile. */
   async #promising(hashes: readonly BlobHash[], ask: () => Promise<readonly boolean[]>): Promise<void> {
     const removals = hashes.map((hash) => this.#removals.get(hashKey(hash)));
     const until = this.#clock.now() + 1000 * keepSeconds;
@@ -230,12 +230,12 @@ export class CacheLife {
     if (version !== undefined) await this.#readVersion(version);
   }
 
-  /** A person deletes a blob, which needs no promise to end. */
+  /** An explicit delete, which ignores leases. */
   async #remove(): Promise<void> {
     const { hash } = this.#random.pick(this.#contents).digest;
     const key = hashKey(hash);
     const count = () => this.#removals.set(key, (this.#removals.get(key) ?? 0) + 1);
-    // One at a time for each blob, so that an odd number means that it is being deleted.
+    // One delete at a time for each blob, so that an odd count means that a delete is in flight.
     if (isOdd(this.#removals.get(key))) return;
     const before = this.#promised.get(key);
     this.#promised.delete(key);
@@ -275,11 +275,11 @@ export class CacheLife {
     if (!this.#disk.fs.crashed) this.#sessions.set(uploadId, bytes);
   }
 
-  /** Sends some bytes of an upload, or all. */
+  /** Sends some or all of the remaining bytes of an upload. */
   async #goOn(): Promise<void> {
     const [uploadId, bytes] = this.#random.pick([...this.#sessions, [undefined, undefined] as const]);
     if (uploadId === undefined) return;
-    // It is nobody else's meanwhile.
+    // No other actor may use the upload meanwhile.
     this.#sessions.delete(uploadId);
     try {
       if (await this.#send(uploadId, bytes, this.#random.between(1, bytes.length))) return;
@@ -289,14 +289,14 @@ export class CacheLife {
     this.#sessions.set(uploadId, bytes);
   }
 
-  /** Whether the upload is complete now. */
+  /** Returns whether the upload is complete. */
   async #send(uploadId: string, bytes: Uint8Array, count: number): Promise<boolean> {
     const { uploads } = this.#machine;
     const { offset } = await uploads.info(uploadId);
     try {
       await uploads.append(uploadId, offset, streamOf([bytes.subarray(offset, offset + count)]));
     } catch (error) {
-      // Staged bytes were lost in a restart. The next attempt goes on before them.
+      // A restart has lost the staged bytes. The next attempt resumes before them.
       if (errorCode(error) === 'conflict') return false;
       throw error;
     }
@@ -329,13 +329,13 @@ export class CacheLife {
     }
   }
 
-  /** A file with all its versions, or one of them. */
+  /** Removes a whole file, or one of its versions, from the model. */
   #forgetFile(deleted: string): void {
     this.#deleted.add(deleted);
     for (const key of this.#files.keys()) if (key === deleted || key.startsWith(`${deleted}@`)) this.#files.delete(key);
   }
 
-  /** As a client does it: asks what is missing, sends that, names the tree. */
+  /** Stores a tree as a client does: finds the missing blobs, sends them, and names the tree. */
   async #sync(): Promise<void> {
     const { store, holds } = this.#machine;
     const contents = this.#contents.filter(() => this.#random.chance(0.04));
@@ -346,7 +346,7 @@ export class CacheLife {
     });
     const sent = [...blobs.values()];
     const hashes = sent.map(({ digest }) => digest.hash);
-    // Clients of today hold parts until their tree has its name; others store blobs for their own sake.
+    // Current clients hold collectable blobs until the tree is named. Older ones write standalone blobs.
     const collectable = this.#random.chance(0.5) ? true : undefined;
     const release = collectable ? holds.begin() : () => {};
     try {
@@ -435,8 +435,8 @@ export class CacheLife {
 const isOdd = (count = 0) => count % 2 === 1;
 
 /**
- * Reads the roots once for each blob that is asked about, and remembers when none needs it. So the second look, and later ones, mix
- * what was true at one moment with what is true at another.
+ * Reads the roots only once for each blob, and caches an "unreachable" result. Later checks therefore mix the states of
+ * different revisions.
  */
 function readOnce(needed: Reachability): RetainingStoreDeps['needed'] {
   const unneeded = new Set<string>();

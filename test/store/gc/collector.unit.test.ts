@@ -1,4 +1,4 @@
-// What nothing needs any more goes, and nothing else: not what somebody is just storing or reading.
+// GC deletes unreachable blobs and nothing else, even during concurrent writes and reads.
 
 import { expect, it } from 'vitest';
 import type { Clock } from '../../../src/base/clock.js';
@@ -15,7 +15,7 @@ import { openRetained } from '../../support/retained.js';
 const random = seededRandom(3);
 const [first, second] = [random.bytes(20_000), random.bytes(20_000)];
 
-it('gives back what a deleted file alone needed, soon', async () => {
+it('soon frees the blobs that only a deleted file referenced', async () => {
   const clock = new ManualClock();
   const collected: Collected[] = [];
   const { plain, files } = await openRetained({ clock, onCollected: (it) => collected.push(it) });
@@ -27,12 +27,12 @@ it('gives back what a deleted file alone needed, soon', async () => {
   expect(await plain.usage()).toEqual(both);
   clock.advance(limits.collectionDelayMilliseconds);
   await expect.poll(() => plain.usage()).toEqual(left);
-  // The pauses of a collection in the background, too, are by the clock.
+  // The pauses of a background run also use this clock.
   const pausing = () => clock.advance(0) ?? collected;
   await expect.poll(pausing).toEqual([{ blobs: both.blobs - left.blobs, bytes: both.bytes - left.bytes }]);
 });
 
-it('gives back what is deleted while it looks at all parts before it goes on with those', async () => {
+it('interrupts a full scan to free a file that was just deleted', async () => {
   const clock = new ManualClock();
   const asked: number[] = [];
   let fileId = '';
@@ -55,7 +55,7 @@ it('gives back what is deleted while it looks at all parts before it goes on wit
   const parts = Array.from({ length: limits.gcBatchCountMax + 100 }, (_, i) => Buffer.from(`a part ${i}`));
   for (const collectable of parts) await plain.write(collectable, { collectable: true });
   const collected = await collector.collectAll();
-  // Each step asks again just before it deletes.
+  // Each batch is checked again just before it is deleted.
   const steps = asked.filter((_, index) => index % 2 === 0);
   expect(steps).toEqual([limits.gcBatchCountMax, expect.any(Number), expect.any(Number)]);
   expect(steps[1]).toBeLessThanOrEqual(needed);
@@ -63,7 +63,7 @@ it('gives back what is deleted while it looks at all parts before it goes on wit
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('gives back all of a file that goes just when the look at all parts comes across its manifest', async () => {
+it('frees all of a file that is deleted just as the full scan reaches its manifest', async () => {
   const clock = new ManualClock();
   const { gcBatchCountMax: step } = limits;
   let left = 3;
@@ -73,14 +73,14 @@ it('gives back all of a file that goes just when the look at all parts comes acr
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
       async findUnreachable(...question) {
-        // Each step asks twice. The file goes when the second step has begun.
+        // Each batch makes two queries. The file is deleted when the second batch has begun.
         if (--left === 0) await files.delete(fileId);
         return needed.findUnreachable(...question);
       },
     }),
   });
   for (let i = 0; i < 2 * step; i++) await plain.write(Buffer.from(`a part ${i}`), { collectable: true });
-  // Half of all parts come in the second step. The manifest has to be one of them, and some of the chunks have not.
+  // The second batch has half of all blobs. It must contain the manifest, but not all of the chunks.
   for (let root = ''; root < '9'; ) {
     if (fileId !== '') await files.delete(fileId);
     const stored = await files.upload('goes', random.bytes(20_000));
@@ -93,7 +93,7 @@ it('gives back all of a file that goes just when the look at all parts comes acr
   await expect.poll(pausing).toEqual({ blobs: 0, bytes: 0 });
 });
 
-/** On this clock, so much time passes between any two looks at it. Notes how long the collection rests. */
+/** A clock that advances by a fixed time whenever it is read, and records the collector's pauses. */
 function busyClock(milliseconds: number) {
   let time = 0;
   let beginLook = () => {};
@@ -112,7 +112,7 @@ function busyClock(milliseconds: number) {
   return { clock, rests, beginLook: () => beginLook() };
 }
 
-it('rests less in the background once something was deleted', async () => {
+it('shortens its background pauses after a delete', async () => {
   let looksCount = 0;
   const { clock, rests, beginLook } = busyClock(limits.backgroundRestMillisecondsMax);
   const { plain, collector } = await openRetained({
@@ -120,7 +120,7 @@ it('rests less in the background once something was deleted', async () => {
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
       findUnreachable(...question) {
-        // Each step asks twice.
+        // Each batch makes two queries.
         if (++looksCount === 3) collector.release({ mark: async () => true });
         return needed.findUnreachable(...question);
       },
@@ -132,12 +132,12 @@ it('rests less in the background once something was deleted', async () => {
   collector.start();
   beginLook();
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
-  // The last look finds nothing, and may have begun.
+  // The last scan finds nothing, and may already have begun.
   expect(rests.slice(0, 2)).toEqual([limits.backgroundRestMillisecondsMax, limits.collectionRestMillisecondsMax]);
   await collector.close();
 });
 
-it('does not rest in the background while somebody waits for a collection', async () => {
+it('does not pause while a caller waits for a collection', async () => {
   const { clock, rests, beginLook } = busyClock(limits.backgroundStretchMilliseconds);
   const { plain, collector } = await openRetained({ clock });
   const count = 3 * limits.gcBatchCountMax;
@@ -150,7 +150,7 @@ it('does not rest in the background while somebody waits for a collection', asyn
   await collector.close();
 });
 
-it('tries again soon when another server does not answer', async () => {
+it('retries soon when another server does not respond', async () => {
   const clock = new ManualClock();
   const failures: unknown[] = [];
   const { plain, files } = await openRetained({
@@ -173,7 +173,7 @@ it('tries again soon when another server does not answer', async () => {
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('keeps what was stored by itself, whichever came first', async () => {
+it('keeps a blob that is also standalone, whichever write came first', async () => {
   const { plain, files, collector } = await openRetained();
   const small = Buffer.from('a chunk, and a blob');
   const before = await plain.write(small);
@@ -188,7 +188,7 @@ it('keeps what was stored by itself, whichever came first', async () => {
   );
 });
 
-it('keeps what an upload under way has come across', async () => {
+it('keeps an existing blob that an upload in progress has reused', async () => {
   const { files, collector, plain } = await openRetained();
   const { fileId } = await files.upload('earlier', first);
   let goOn = () => {};
@@ -222,7 +222,7 @@ it('keeps what an upload under way has come across', async () => {
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('keeps nodes of a manifest from the moment they are stored', async () => {
+it('keeps the nodes of a manifest as soon as they are written', async () => {
   const { files, collector, plain } = await openRetained();
   const write = plain.write.bind(plain);
   plain.write = async (...args) => {
@@ -231,13 +231,13 @@ it('keeps nodes of a manifest from the moment they are stored', async () => {
     if (written.digest.size > 10_000) await collector.collectAll();
     return written;
   };
-  // So long that a node of the manifest is full.
+  // Long enough to fill a node of the manifest.
   const long = random.bytes(700_000);
   const { fileId } = await files.upload('film', long);
   expect(Buffer.compare(await bytesOf((await files.open(fileId)).bytes()), long)).toBe(0);
 });
 
-it('lets a deleted file be read to its end', async () => {
+it('lets a reader finish a deleted file', async () => {
   const { files, collector, plain } = await openRetained();
   const { fileId } = await files.upload('film', first);
   const pieces = (await files.open(fileId)).bytes();
@@ -249,7 +249,7 @@ it('lets a deleted file be read to its end', async () => {
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('keeps what a session has received, until it is given up', async () => {
+it('keeps the chunks of an upload session until it is aborted', async () => {
   const { uploads, files, collector, plain } = await openRetained();
   const { uploadId } = await uploads.create('film', 40_000);
   await uploads.append(uploadId, 0, streamOf([first]));
@@ -266,7 +266,7 @@ it('keeps what a session has received, until it is given up', async () => {
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('collects nothing by metadata that is not the one it knows, unless it is told to', async () => {
+it('collects nothing with foreign metadata until it is trusted', async () => {
   const { files, collector, plain, place } = await openRetained();
   const { fileId } = await files.upload('film', first);
   await files.delete(fileId);
@@ -283,12 +283,12 @@ it('collects nothing by metadata that is not the one it knows, unless it is told
   expect(await collector.collectAll()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-it('does not trust older metadata once that has grown', async () => {
+it('distrusts rolled-back metadata even after its revision has caught up', async () => {
   const { files, collector, plain, place } = await openRetained();
   await collector.collectAll();
   const { id, revision } = (await place.read())!;
   await place.write({ id, revision: revision + 1 });
-  const refused = () => expect(collector.collectAll()).rejects.toThrow('is older than what was here before');
+  const refused = () => expect(collector.collectAll()).rejects.toThrow('is older than the last one used');
   await refused();
   const { fileId } = await files.upload('film', first);
   await files.delete(fileId);
@@ -296,19 +296,19 @@ it('does not trust older metadata once that has grown', async () => {
   expect((await plain.usage()).blobs).toBeGreaterThan(0);
 });
 
-it('collects nothing while a file cannot be read as a whole', async () => {
+it("collects nothing while a file's manifest is unreadable", async () => {
   const { files, collector, plain } = await openRetained();
   const stored = await files.upload('film', first);
   const { fileId } = await files.upload('other', second);
   await files.delete(fileId);
-  // Its manifest, which says what the file needs.
+  // The manifest, which lists the file's chunks.
   const chunks = new Set(
     (await files.chunks(stored.fileId, { pageSize: 100 })).items.map(({ digest }) => hashHex(digest.hash)),
   );
   const parts = await plain.list({ limit: 1000, collectableOnly: true });
   const manifests = parts.filter(({ hash }) => !chunks.has(hashHex(hash)));
   await plain.delete([(await files.info(stored.fileId)).manifest]);
-  await expect(collector.collectAll()).rejects.toThrow('version 1 of the file "film" cannot be read as a whole');
+  await expect(collector.collectAll()).rejects.toThrow('version 1 of the file "film" is not fully readable');
   expect((await plain.usage()).blobs).toBe(parts.length - 1);
   expect(manifests.length).toBeGreaterThan(1);
   await files.delete(stored.fileId);
@@ -316,7 +316,7 @@ it('collects nothing while a file cannot be read as a whole', async () => {
   expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-itRandom('never loses a byte of a file, whatever is uploaded, read and deleted beside it', 1, async (random) => {
+itRandom('never loses a byte of a file during concurrent uploads, reads and deletes', 1, async (random) => {
   const { files, uploads, collector, plain } = await openRetained();
   // Few contents, so that files share chunks all the time.
   const contents = Array.from({ length: 4 }, () => random.bytes(random.between(1, 30_000)));

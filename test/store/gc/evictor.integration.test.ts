@@ -1,4 +1,4 @@
-// A store on a real disk that may not grow: what goes, what stays, and what is refused.
+// A size-limited store on a real disk: which blobs it evicts, keeps and rejects.
 
 import { expect, it } from 'vitest';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
@@ -10,10 +10,10 @@ import { keepSeconds, withCache } from '../../support/small-cache.js';
 
 const mib = 2 ** 20;
 
-/** Small ones and large ones, which have files of their own. */
+/** Small blobs, and large ones that have their own files. */
 const sizeAt = (index: number) => (index % 10 === 0 ? 300_000 : 20_000);
 
-it('stays within its size, and lets go what was used least lately', () =>
+it('stays within its size by evicting the least recently used blobs', () =>
   withCache({ bytesMax: 5 * mib }, async ({ store, failures, pass, takenBytes }) => {
     const random = seededRandom(1);
     const hashes: BlobHash[] = [];
@@ -23,7 +23,7 @@ it('stays within its size, and lets go what was used least lately', () =>
       hashes.push((await store.write(random.bytes(sizeAt(index)))).digest.hash);
       pass(1);
       expect(takenBytes()).toBeLessThanOrEqual(5 * mib);
-      // Read all the time.
+      // Read continuously.
       const handle = await store.open(first);
       expect(handle).toBeDefined();
       await handle?.close();
@@ -31,13 +31,13 @@ it('stays within its size, and lets go what was used least lately', () =>
     const stats = await store.stat(hashes);
     const left = stats.flatMap((stat, index) => (stat === undefined ? [] : [index]));
     expect(left.length).toBeGreaterThan(50);
-    // All of the latest, and few that are much older.
+    // All of the newest blobs remain, and few that are much older.
     expect(left.slice(-keepSeconds)).toEqual(hashes.map((_, index) => index).slice(-keepSeconds));
     expect(left.filter((index) => index < 500 - 3 * left.length)).toEqual([]);
     expect(failures).toEqual([]);
   }));
 
-it('keeps every promise, and takes nothing new when there is no room left', () =>
+it('honours every lease, and rejects writes when it is full', () =>
   withCache({ bytesMax: 4 * mib }, async ({ store, pass }) => {
     const random = seededRandom(2);
     const hashes: BlobHash[] = [];
@@ -53,7 +53,7 @@ it('keeps every promise, and takes nothing new when there is no room left', () =
     expect(hashes.length).toBeGreaterThan(35);
     expect((await store.stat(hashes, { intent: 'keep' })).every((stat) => stat !== undefined)).toBe(true);
     await expect(store.write(random.bytes(5 * mib))).rejects.toMatchObject({ code: 'too_large' });
-    // The question above has renewed all of them.
+    // The lookup above has renewed all leases.
     pass(keepSeconds - 1);
     await expect(write()).rejects.toMatchObject({ code: 'no_space' });
     expect((await store.stat(hashes)).every((stat) => stat !== undefined)).toBe(true);
@@ -62,14 +62,14 @@ it('keeps every promise, and takes nothing new when there is no room left', () =
     expect((await store.stat(hashes)).filter((stat) => stat === undefined).length).toBeGreaterThan(0);
   }));
 
-it('counts no second that has not passed since it was started', () =>
+it('does not advance the lease clock faster than real time', () =>
   withCache({ bytesMax: mib }, async ({ leases, pass }) => {
     expect(leases.now).toBe(0);
     pass(2);
     expect(leases.now).toBe(2);
   }));
 
-it('leaves alone what something needs, and parts of files', async () => {
+it('evicts neither reachable blobs nor the chunks of files', async () => {
   const needed = new Set<string>();
   await withCache({ bytesMax: 4 * mib, needed }, async ({ store, pass }) => {
     const random = seededRandom(3);
@@ -87,10 +87,10 @@ it('leaves alone what something needs, and parts of files', async () => {
   });
 });
 
-itRandom('never says that a blob is there which is gone before its time', 1, (random) =>
+itRandom('never evicts a blob that it reported present before the lease expires', 1, (random) =>
   withCache({ bytesMax: 2 * mib }, async ({ store, pass, takenBytes }) => {
     const blobs = Array.from({ length: 150 }, () => random.bytes(random.between(1, 90_000)));
-    /** Seconds for which blobs must stay still, by their index. */
+    /** The remaining lease of each blob in seconds, by index. */
     const promised = new Map<number, number>();
     const hashes: (BlobHash | undefined)[] = [];
     const actors: Record<string, () => Promise<void>> = {
@@ -115,7 +115,7 @@ itRandom('never says that a blob is there which is gone before its time', 1, (ra
         const [index] = random.pick([...promised.keys(), -1].map((index) => [index] as const));
         if (index < 0) return;
         const handle = await store.open(hashes[index]!);
-        expect(handle, 'a promised blob').toBeDefined();
+        expect(handle, 'a leased blob').toBeDefined();
         await handle?.close();
       },
       async wait() {

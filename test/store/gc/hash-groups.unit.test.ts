@@ -1,15 +1,15 @@
-// Which groups have which hashes, held against sets.
+// Compares `HashGroups` with a model built from sets.
 
 import { expect } from 'vitest';
 import { hashKey, toHash } from '../../../src/base/digest.js';
 import { HashGroups } from '../../../src/store/gc/hash-groups.js';
 import { itRandom } from '../../support/it-random.js';
 
-itRandom('groups of hashes are those that have them, and are in use', 4, (random) => {
+itRandom('returns exactly the groups that have a hash and are in use', 4, (random) => {
   const ended = new Set<number>();
   const isInUse = (group: number) => !ended.has(group);
   const table = new HashGroups({ keptWords: random.pick([2, 4]), isInUse });
-  // They share their shard, and mostly their place in it.
+  // The hashes share a shard, and mostly a slot.
   const hashes = Array.from({ length: 100 }, () => toHash(random.bytes(32).fill(7, 0, random.pick([1, 4, 7]))));
   const wanted = new Map(hashes.map((hash) => [hashKey(hash), new Set<number>()]));
   for (let step = 0; step < 2000; step++) {

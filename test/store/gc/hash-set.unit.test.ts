@@ -3,10 +3,10 @@ import { toHash } from '../../../src/base/digest.js';
 import { HashNumbers, HashSet } from '../../../src/store/gc/hash-set.js';
 import { itRandom } from '../../support/it-random.js';
 
-itRandom('a set of hashes holds what was added, and nothing else', 3, (random) => {
+itRandom('a hash set contains exactly what was added', 3, (random) => {
   const set = new HashSet();
   const names = new Map<string, Uint8Array>();
-  // Some share their first words, and so their place.
+  // Some hashes share their first words, and therefore their slot.
   const shared = random.bytes(16);
   for (let i = 0; i < 5000; i++) {
     const hash = random.bytes(32);
@@ -21,7 +21,7 @@ itRandom('a set of hashes holds what was added, and nothing else', 3, (random) =
   for (const hash of names.values()) if (!set.has(toHash(hash))) expect.unreachable('a hash is lost');
 });
 
-itRandom('numbers of hashes are those that were set last', 3, (random) => {
+itRandom('a hash maps to the number that was set last', 3, (random) => {
   const numbers = new HashNumbers();
   const hashes = Array.from({ length: 500 }, () => toHash(random.bytes(32)));
   const wanted = new Map<number, number>();

@@ -20,7 +20,7 @@ function begin() {
   return { shared, holds, released, find: (...parts: BlobHash[]) => holdParts(shared, parts) };
 }
 
-it('holds what was found since the oldest hold began, until that ends', () => {
+it('holds the blobs found since the oldest hold began, until it ends', () => {
   const { holds, find } = begin();
   find(a);
   expect(holds.isHeld(a)).toBe(false);
@@ -36,7 +36,7 @@ it('holds what was found since the oldest hold began, until that ends', () => {
   expect([a, b].map((each) => holds.isHeld(each))).toEqual([false, false]);
 });
 
-it('holds all parts for whoever copies everything, and has them looked at again then', async () => {
+it('a hold of all blobs pins every blob, and releases them to the collector when it ends', async () => {
   const { holds, released } = begin();
   const endOther = holds.begin();
   const end = holds.begin(true);
@@ -47,10 +47,10 @@ it('holds all parts for whoever copies everything, and has them looked at again 
   endOther();
 });
 
-it('does not lower what another thread has written meanwhile', () => {
+it('does not lower a cell that another thread has raised', () => {
   const { shared, holds, find } = begin();
   const endFirst = holds.begin();
-  // This thread is held up after it has begun with its question.
+  // This thread stalls after it has read the hold number.
   const slow = {
     *[Symbol.iterator]() {
       holds.begin();
@@ -63,7 +63,7 @@ it('does not lower what another thread has written meanwhile', () => {
   expect(holds.isHeld(a)).toBe(true);
 });
 
-it('has parts looked at again that were not collected, once the oldest hold has ended', async () => {
+it('releases the skipped blobs to the collector when the oldest hold ends', async () => {
   const { holds, find, released } = begin();
   const endFirst = holds.begin();
   const endSecond = holds.begin();

@@ -5,7 +5,7 @@ import { Leases, shareLeases } from '../../../src/store/gc/leases.js';
 
 const blob = hashBytes(Buffer.from('a blob'));
 
-it('are never shortened by a thread that was held up while it gave one', () => {
+it('a thread that stalls while granting a lease never shortens it', () => {
   const leases = new Leases(shareLeases(10));
   const slow = {
     *[Symbol.iterator]() {

@@ -1,4 +1,4 @@
-// What is needed, by roots that are rows with the hashes of their blobs one after the other, held against a look at all rows.
+// Compares `Reachability` with a brute-force scan. Each root is a row of concatenated hashes.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -21,11 +21,11 @@ function hashesIn(value: Uint8Array): BlobHash[] {
 
 /** Rows `PREFIX/GROUP/NAME`. */
 class TestRoots implements RootKind {
-  /** Keys of rows that were looked into. */
+  /** The keys of the rows that were marked. */
   read: string[] = [];
-  /** Blobs that cannot be read, and below which all others may lie. */
+  /** Unreadable blobs, which may reference any other blob. */
   missing: BlobHash | undefined;
-  /** What others do while the next row is looked into. */
+  /** Runs while the next row is being marked. */
   meanwhile = async () => {};
 
   constructor(readonly prefix: string) {}
@@ -60,13 +60,13 @@ async function begin() {
   return { kv, kinds, put, remove, needed: new Reachability({ kv, clock: systemClock, kinds }) };
 }
 
-/** By whom each is needed, in the order of the blobs. */
+/** The root that references each blob, in order. */
 async function namesOf(needed: Reachability, wanted: readonly BlobHash[]): Promise<(string | undefined)[]> {
   const found = await needed.find(wanted);
   return Promise.all(wanted.map((blob) => found.get(hashKey(blob))?.describe(blob)));
 }
 
-itRandom('finds exactly what rows need, whatever came and went', 2, async (random) => {
+itRandom('finds exactly the reachable blobs after random changes', 2, async (random) => {
   const { kv, kinds, put, remove, needed } = await begin();
   const keys = ['file', 'tree', 'other'].flatMap((kind) => ['a/1', 'a/2', 'b/1'].map((name) => `${kind}/${name}`));
   for (let step = 0; step < 60; step++) {
@@ -91,7 +91,7 @@ itRandom('finds exactly what rows need, whatever came and went', 2, async (rando
   }
 });
 
-it('reads all roots once, then what has changed, and a group where something may be needed', async () => {
+it('reads all roots once, and then only the changes and the groups that may reference a blob', async () => {
   const { kinds, put, remove, needed } = await begin();
   const [files] = kinds;
   const read = async (...wanted: number[]) => {
@@ -112,12 +112,12 @@ it('reads all roots once, then what has changed, and a group where something may
   expect(await read(8)).toEqual({ names: [undefined], read: ['file/b/2'] });
   expect(await read(2, 8)).toEqual({ names: ['file/a/2', undefined], read: ['file/a/1', 'file/a/2'] });
   await remove('file/b/1');
-  // It looks once more, and then knows.
+  // One more read of the group settles it.
   expect(await read(3)).toEqual({ names: [undefined], read: ['file/b/2'] });
   expect(await read(3)).toEqual({ names: [undefined], read: [] });
 });
 
-it('finds what has changed while it read all roots', async () => {
+it('sees changes made during the initial scan', async () => {
   const { kinds, put, remove, needed } = await begin();
   await put('file/b/1', 1);
   await put('file/b/2', 2);
@@ -130,7 +130,7 @@ it('finds what has changed while it read all roots', async () => {
   expect(await namesOf(needed, wanted)).toEqual(['file/b/1', undefined, 'file/a/1']);
 });
 
-it('looks again into groups that have lost something, and into no others, to tell what is not needed', async () => {
+it('finds unreachable blobs by rereading only the groups that have lost a root', async () => {
   const { kinds, put, remove, needed } = await begin();
   const [files] = kinds;
   await put('file/a/1', 1);
@@ -147,7 +147,7 @@ it('looks again into groups that have lost something, and into no others, to tel
   expect(files.read).toEqual(['file/b/2', 'file/b/2', 'file/b/2']);
 });
 
-it('trusts no mark of a group in which something cannot be read', async () => {
+it('trusts no mark of a group with an unreadable root', async () => {
   const { kinds, put, needed } = await begin();
   const [files] = kinds;
   await put('file/a/1', 1, 2);
@@ -158,7 +158,7 @@ it('trusts no mark of a group in which something cannot be read', async () => {
   expect(files.read).toEqual(['file/a/1']);
 });
 
-it('begins anew when it was interrupted below a node', async () => {
+it('starts again after a failure below a tree node', async () => {
   const { kv, put } = await begin();
   let fails = true;
   const kind: RootKind = {

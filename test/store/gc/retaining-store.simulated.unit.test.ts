@@ -1,17 +1,17 @@
-// A cache that crashes, with everybody at work, keeps its word. And the simulation would notice if it did not.
+// A cache keeps its guarantees under crashes and concurrent load, and the simulation detects planted bugs.
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../support/find-planted-bug.js';
 import { itRandom } from '../../support/it-random.js';
 import { CacheLife, type PlantedBug } from './cache-life.js';
 
-itRandom('keeps what it has promised, and what roots reach', 50, (random) => new CacheLife(random).run());
+itRandom('keeps leased and reachable blobs', 50, (random) => new CacheLife(random).run());
 
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
-    { bug: 'promises end early', seed: 8 },
+    { bug: 'leases end early', seed: 8 },
     { bug: 'trees are forgotten', seed: 25 },
-    { bug: 'roots are read at two moments', seed: 23 },
+    { bug: 'roots are read at two revisions', seed: 23 },
   ])('$bug', async ({ bug, seed }) => {
     const found = await findPlantedBug(seed, (random) => new CacheLife(random, bug).run());
     expect(String(found)).toMatch(/ is (gone|missing)$/);

@@ -1,4 +1,4 @@
-// What files, uploads and named trees need is not deleted: over their real services, with blobs and metadata in memory.
+// Blobs that files, uploads and named trees reference are not deleted. Uses the real services over in-memory stores.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -27,7 +27,7 @@ const messageOf = (deleting: Promise<unknown>) =>
     (error) => `${error.code}: ${error.message}`,
   );
 
-/** Stores a tree of small files, their paths as contents. */
+/** Stores a tree of small files whose contents are their paths. */
 async function planted({ plain }: { readonly plain: MemoryStore }, paths: readonly string[]): Promise<BlobHash> {
   for (const path of paths) await plain.write(Buffer.from(path));
   const items = sorted(paths.map((path) => file(path)));
@@ -42,25 +42,25 @@ it('keeps every blob of a file until the file is deleted', async () => {
   const loose = (await plain.write(Buffer.from('loose'))).digest.hash;
   for (const { hash } of needed) {
     expect(await messageOf(store.delete([loose, hash]))).toBe(
-      `failed_precondition: ${formatHash(hash)} is needed by version 1 of the file "film": only force deletes it`,
+      `failed_precondition: ${formatHash(hash)} is referenced by version 1 of the file "film": use force to delete it`,
     );
   }
   const all = needed.map(({ hash }) => hash);
-  expect(await messageOf(store.delete(all))).toContain(`, and ${all.length - 1} more of these blobs are needed`);
+  expect(await messageOf(store.delete(all))).toContain(`, and ${all.length - 1} more of these blobs are referenced`);
   expect((await plain.usage()).blobs).toBe(needed.length + 1);
   expect(await store.delete([loose, hashOf('absent'), hashOf('')])).toEqual([true, false, false]);
   await files.delete(stored.fileId);
   expect(await store.delete(all)).toEqual(all.map(() => true));
 });
 
-it('deletes parts alone when it is told to', async () => {
+it('deletes only collectable blobs with collectableOnly', async () => {
   const { plain, store } = await openRetained();
   await plain.write(Buffer.from('part'), { collectable: true });
   await plain.write(Buffer.from('own'));
   expect(await store.delete([hashOf('part'), hashOf('own')], { collectableOnly: true })).toEqual([true, false]);
 });
 
-it('keeps what an earlier version needs, and deletes by force', async () => {
+it('keeps the blobs of an earlier version unless the delete is forced', async () => {
   const { store, files } = await openRetained();
   await files.upload('film', Buffer.from('first'));
   await files.upload('film', Buffer.from('second'));
@@ -70,7 +70,7 @@ it('keeps what an earlier version needs, and deletes by force', async () => {
   expect(await messageOf(store.delete([hashOf('second')]))).toContain('version 2');
 });
 
-it('tells what stands against a deletion, and deletes nothing', async () => {
+it('a dry run reports why a delete would fail, and deletes nothing', async () => {
   const { plain, store, files } = await openRetained();
   await files.upload('film', Buffer.from('first'));
   const loose = (await plain.write(Buffer.from('loose'))).digest.hash;
@@ -81,7 +81,7 @@ it('tells what stands against a deletion, and deletes nothing', async () => {
   expect([await asked, await deleted, await plain.usage()]).toEqual([undefined, [false], before]);
 });
 
-it('keeps what an upload has brought so far', async () => {
+it('keeps the chunks that an upload has received', async () => {
   const { plain, store, uploads } = await openRetained();
   const { uploadId } = await uploads.create('film', bytes.length);
   await uploads.append(uploadId, 0, streamOf([bytes.subarray(0, 15_000)]));
@@ -93,7 +93,7 @@ it('keeps what an upload has brought so far', async () => {
   expect(stored.size).toBe(bytes.length);
 });
 
-it('keeps every version of a named tree, and says where in it a file is', async () => {
+it("keeps every version of a named tree, and reports a blob's path in it", async () => {
   const world = await openRetained();
   const { plain, store, names } = world;
   const paths = Array.from({ length: 300 }, (_, i) => `photos/${i}`);
@@ -101,7 +101,7 @@ it('keeps every version of a named tree, and says where in it a file is', async 
   const unnamed = await planted(world, ['unnamed']);
   for (const tree of [old, young])
     await names.set({ name: 'album', tree, host: '', itemCount: 301, fileBytes: 0 }, here);
-  expect(await messageOf(store.delete([hashOf('old')]))).toContain('is needed by "old" of the tree "album@1":');
+  expect(await messageOf(store.delete([hashOf('old')]))).toContain('is referenced by "old" of the tree "album@1":');
   expect(await messageOf(store.delete([hashOf('photos/7')]))).toContain('by "photos/7" of the tree "album@2":');
   expect(await messageOf(store.delete([old]))).toContain('by the tree "album@1":');
   expect(await store.delete([unnamed, hashOf('unnamed')])).toEqual([true, true]);
@@ -113,14 +113,14 @@ it('keeps every version of a named tree, and says where in it a file is', async 
   expect(await messageOf(store.delete([hashOf('photos/7')]))).toContain('album@2');
 });
 
-it('is not misled by a file that holds the bytes of a node', async () => {
+it('is not misled by a file with the same bytes as a tree node', async () => {
   const world = await openRetained();
   const { plain, store, names } = world;
   const inner = await planted(
     world,
     Array.from({ length: 200 }, (_, i) => `${i}`),
   );
-  // One tree has as a file what the next has as its root.
+  // A file of one tree has the bytes of the next tree's root.
   const { digest } = (await plain.open(inner))!;
   const outer = await buildTree([{ ...file('node'), digest }], async (_, node) => void (await plain.write(node)));
   for (const tree of [outer.digest.hash, inner]) {
@@ -129,12 +129,12 @@ it('is not misled by a file that holds the bytes of a node', async () => {
   expect(await messageOf(store.delete([hashOf('117')]))).toContain('"117" of the tree "nested@2"');
 });
 
-it('stores nothing that needs a blob which was deleted since it was looked for', async () => {
+it('does not commit a root whose blob was deleted after it was checked', async () => {
   const world = await openRetained();
   const { store, files, names } = world;
   await store.write(Buffer.from('shared'));
   const write = store.write.bind(store);
-  // The chunk is there already, so the upload does not write it; then it goes.
+  // The chunk exists, so the upload does not write it. It is then deleted.
   store.write = async (...asked) => {
     const written = await write(...asked);
     if (!hashesEqual(written.digest.hash, hashOf('shared'))) return written;
@@ -158,7 +158,7 @@ it('stores nothing that needs a blob which was deleted since it was looked for',
   expect([looks, await names.count()]).toEqual([2, 0]);
 });
 
-it('asks again what is needed once nobody stores a need', async () => {
+it('checks reachability again behind the barrier', async () => {
   const plain = new MemoryStore();
   const { hash } = (await plain.write(Buffer.from('shared'))).digest;
   const root: Root = { mark: async () => true, describe: async () => 'the root' };
@@ -170,17 +170,17 @@ it('asks again what is needed once nobody stores a need', async () => {
     needed: {
       async find() {
         const found = new Map(roots);
-        // Behind the look.
+        // After the first check.
         if (roots.size === 0) await store.commitRoot(here, async () => void roots.set(hashKey(hash), root));
         return found;
       },
       findUnreachable: async (blobs) => [...blobs],
     },
   });
-  expect(await messageOf(store.delete([hash]))).toContain('needed by the root');
+  expect(await messageOf(store.delete([hash]))).toContain('referenced by the root');
 });
 
-it('waits for who is storing a need, and holds up who comes after', async () => {
+it('waits for a commit in flight, and blocks later ones', async () => {
   const { store, files } = await openRetained();
   const order: string[] = [];
   let finish = () => {};
@@ -193,7 +193,7 @@ it('waits for who is storing a need, and holds up who comes after', async () => 
   });
   await store.write(Buffer.from('loose'));
   const deleting = store.delete([hashOf('loose')]).then(() => order.push('deleted'));
-  // Once the deletion waits.
+  // Once the delete is waiting.
   await new Promise((resolve) => setTimeout(resolve, 20));
   const later = store.commitRoot(here, async () => void order.push('stored later'));
   finish();
@@ -201,7 +201,7 @@ it('waits for who is storing a need, and holds up who comes after', async () => 
   expect(order).toEqual(['stored', 'deleted', 'stored later']);
 });
 
-it('follows the metadata for as long as its history goes back', async () => {
+it('refreshes its marks before the metadata history is compacted', async () => {
   const clock = new ManualClock();
   const { kv, store } = await openRetained({ clock });
   await store.delete([hashOf('absent')]);
@@ -221,10 +221,10 @@ it('follows the metadata for as long as its history goes back', async () => {
   expect(clock.waiting).toBe(0);
 });
 
-it('looks again, when nobody stores a need any more, whether a part is needed', async () => {
+it('a sweep checks reachability again behind the barrier', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
-  // Somebody stores a file that needs it, between the two looks.
+  // A file that references the blob is committed between the two checks.
   const looks = [[digest.hash], []];
   const needed = { find: async () => new Map(), findUnreachable: async () => looks.shift() ?? [] };
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
@@ -232,7 +232,7 @@ it('looks again, when nobody stores a need any more, whether a part is needed', 
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
 });
 
-it('keeps what an upload needs that ends while the rows are read', async () => {
+it('keeps the blobs of an upload that finishes during the root scan', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   let looks = 0;
@@ -240,7 +240,7 @@ it('keeps what an upload needs that ends while the rows are read', async () => {
     find: async () => new Map(),
     async findUnreachable(parts: readonly BlobHash[]) {
       looks += 1;
-      // Its row is stored, but too late for this look.
+      // The root is committed, but too late for this check.
       if (looks === 2) release();
       return [...parts];
     },
@@ -248,7 +248,7 @@ it('keeps what an upload needs that ends while the rows are read', async () => {
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv() });
   const release = store.hold({
     async mark(marks) {
-      // It comes to the part after the first look.
+      // The upload reaches the blob after the first check.
       if (looks === 2) marks.add(digest.hash);
       return true;
     },
@@ -256,7 +256,7 @@ it('keeps what an upload needs that ends while the rows are read', async () => {
   expect(await store.sweep([digest.hash])).toEqual([]);
 });
 
-it('looks again for what a root needs when another server has begun to delete, and holds that up if need be', async () => {
+it("rechecks a root's blobs when another server deletes, and vetoes its deletes if necessary", async () => {
   const plain = new MemoryStore();
   const kv = await openMemoryKv();
   const release: string[] = [];
@@ -273,7 +273,7 @@ it('looks again for what a root needs when another server has begun to delete, a
   const stored = store.commitRoot(
     async () => {
       held.push((await store.findHeld([collectable])).length);
-      // Other servers delete without a pause, as long as nothing is held.
+      // Other servers delete continuously unless they are vetoed.
       if (held.at(-1) === 0) await elsewhere.begin();
     },
     (writer) => writer.txn({ success: [{ kind: 'put', key: Buffer.from('root'), value: collectable }] }),
@@ -284,13 +284,13 @@ it('looks again for what a root needs when another server has begun to delete, a
   expect(release).toEqual([formatHash(collectable)]);
 });
 
-it('refuses what cannot be deleted alone, whoever else deletes at the same time', async () => {
+it('a refused delete does not affect the others in its batch', async () => {
   const plain = new MemoryStore();
   const [silent, refused, free] = await Promise.all(
     ['silent', 'refused', 'free'].map(async (text) => (await plain.write(Buffer.from(text))).digest.hash),
   );
   const stat = plain.stat.bind(plain);
-  const failure = new CairnError('unavailable', 'nobody who could know answers');
+  const failure = new CairnError('unavailable', 'no replica responds');
   plain.stat = async (hashes, options) => {
     if (hashes.includes(silent!)) throw failure;
     return stat(hashes, options);
@@ -310,14 +310,14 @@ it('refuses what cannot be deleted alone, whoever else deletes at the same time'
   };
   const kv = await openMemoryKv();
   const store = new RetainingStore({ store: plain, needed, clock: new ManualClock(), kv, shared: () => shared });
-  // The first is looked up alone, and the others together.
+  // The first request runs alone, and the others form a batch.
   const deletions = [[hashOf('absent')], [silent!], [free!, refused!], [free!]].map((hashes) => store.delete(hashes));
   const outcomes = await Promise.all(deletions.map((deletion) => deletion.catch(({ code }) => code)));
   expect(outcomes).toEqual([[true], 'unavailable', 'too_few_replicas', [true]]);
   expect(ended.at(-1)).toEqual([free]);
 });
 
-it('deletes what is stored again meanwhile, unless that goes on', async () => {
+it('retries the delete of a blob that is written again, up to a limit', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
   const needed = { find: async () => new Map(), findUnreachable: async () => [] };
@@ -337,7 +337,7 @@ it('deletes what is stored again meanwhile, unless that goes on', async () => {
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'conflict' });
 });
 
-it('has other servers agree that have got a blob while it was found out what needs it', async () => {
+it('uses the two-phase delete if replication begins during the reachability check', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
   const condemned: number[] = [];
@@ -363,7 +363,7 @@ it('has other servers agree that have got a blob while it was found out what nee
   expect(condemned).toEqual([1]);
 });
 
-it('asks nobody about blobs that are known to be out of reach', async () => {
+it('prepares no delete of blobs whose replicas are known to be unreachable', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
   const needed = {
@@ -380,7 +380,7 @@ it('asks nobody about blobs that are known to be out of reach', async () => {
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'too_few_replicas' });
 });
 
-it('leaves parts alone that other servers have got while it was found out what needs them', async () => {
+it('a sweep deletes nothing if replication begins during the reachability check', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   let shared: SharedBlobs | undefined;
@@ -399,7 +399,7 @@ it('leaves parts alone that other servers have got while it was found out what n
   expect(await plain.stat([digest.hash])).toEqual([{ size: bytes.length }]);
 });
 
-it('says of a part that is being deleted nothing before that is done', async () => {
+it('a lookup of a blob that is being swept waits for the outcome', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   const order: string[] = [];
@@ -418,7 +418,7 @@ it('says of a part that is being deleted nothing before that is done', async () 
   expect(order).toEqual(['deleted', 'absent']);
 });
 
-it('stores a part anew that is being deleted while somebody writes it', async () => {
+it('a write of a blob that is being swept stores it again', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes, { collectable: true });
   const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };

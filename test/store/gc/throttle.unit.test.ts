@@ -12,7 +12,7 @@ it.each([
   { worked: stretch, rest: (parts - 1) * stretch },
   { worked: 2 * stretch, rest: (parts - 1) * 2 * stretch },
   { worked: restMax, rest: restMax },
-])('rests for $rest ms after $worked ms of work, and not before', async ({ worked, rest }) => {
+])('pauses for $rest ms after $worked ms of work, and not earlier', async ({ worked, rest }) => {
   const clock = new ManualClock();
   const pace = new Throttle(clock, new BackgroundTime(clock));
   for (let round = 0; round < 2; round++) {

@@ -1,4 +1,4 @@
-// What names cost, held against sets of blobs, and against a store of which everything has a name.
+// Compares the usage by name with a model built from sets, and with the size of a store in which every blob is named.
 
 import { expect, it } from 'vitest';
 import { type BlobHash, hashKey, toHash } from '../../../src/base/digest.js';
@@ -17,7 +17,7 @@ const blobs = Array.from({ length: 30 }, (_, i) => hashBytes(Buffer.from(`${i}`)
 const sizeOf = (hash: BlobHash) => 1 + hash[0]!;
 const store = { stat: async (hashes: readonly BlobHash[]) => hashes.map((hash) => ({ size: sizeOf(hash) })) };
 
-/** Rows `NAME/VERSION` with hashes one after the other. The first is that of a node, whose size nobody knows. */
+/** Rows `NAME/VERSION` of concatenated hashes. The first hash is a tree node of unknown size. */
 function rootsOf(prefix: string, kind: 'file' | 'tree'): RootKind {
   return {
     prefix,
@@ -41,13 +41,13 @@ function rootsOf(prefix: string, kind: 'file' | 'tree'): RootKind {
   };
 }
 
-itRandom('counts each blob once for each name, and for itself where no other has it', 20, async (random) => {
+itRandom('counts a blob once per name, and as exclusive if no other name references it', 20, async (random) => {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
   const reached = new Map<string, Map<string, number>>();
   for (let row = 0; row < 12; row++) {
     const [kind, name] = [random.pick(['file', 'tree']), random.pick(['a', 'b', 'ab'])];
     const needed = Array.from({ length: random.below(8) }, () => random.pick(blobs));
-    // The same node always leads to the same blobs.
+    // A node always references the same blobs.
     const node = hashBytes(Buffer.concat(needed));
     const value = Buffer.concat([node, ...needed]);
     await kv.txn({ success: [{ kind: 'put', key: textKey(`${kind}/${name}/${row % 10}`), value }] });
@@ -78,7 +78,7 @@ itRandom('counts each blob once for each name, and for itself where no other has
 const keyOf = ({ kind, name }: { kind?: string | undefined; name?: string | undefined }) => `${kind}/${name}`;
 const byName = (a: object, b: object) => (keyOf(a) < keyOf(b) ? -1 : 1);
 
-it('weighs versions of files and what is pinned, to the last byte of the store', async () => {
+it('accounts for every byte of file versions and pins', async () => {
   const { plain, files, pins, usage } = await openRetained();
   const bytes = seededRandom(1).bytes(50_000);
   const { manifest } = await files.upload('film', bytes);
@@ -95,7 +95,7 @@ it('weighs versions of files and what is pinned, to the last byte of the store',
   });
 });
 
-it('ends when it is canceled, and measures for the next one', async () => {
+it('stops when it is canceled, and still serves the next caller', async () => {
   const { files, usage } = await openRetained();
   await files.upload('film', seededRandom(1).bytes(50_000));
   const canceling = new AbortController();

@@ -1,11 +1,11 @@
-// What must hold while the nodes of a cluster come and go.
+// The invariants of replication while nodes come and go.
 
 import { describe, expect } from 'vitest';
 import { itRandom } from '../../support/it-random.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 describe('a cluster whose nodes come and go', () => {
-  itRandom('loses nothing that was answered, and has everything in its place in the end', 3, async (random) => {
+  itRandom('loses no acknowledged write, and ends with every blob on its replicas', 3, async (random) => {
     const cluster = new SimulatedCluster(random);
     try {
       await cluster.open(random.between(3, 5));

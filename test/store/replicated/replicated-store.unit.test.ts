@@ -1,4 +1,4 @@
-// What a client of the cluster sees while nodes are away. The promises of every store: `test/conformance`.
+// What a client sees while nodes are unavailable. `test/conformance` covers the contract of every store.
 
 import { afterEach, describe, expect, it } from 'vitest';
 import type { BlobHandle, BlobStore } from '../../../src/base/blob-store.js';
@@ -31,7 +31,7 @@ async function* stream(...pieces: readonly Uint8Array[]) {
   yield* pieces;
 }
 
-/** Has something happen right before it is noted who has missed a write. */
+/** Runs the event just before the next stale marks are written. */
 function noteAfter(event: () => unknown): void {
   const { behind } = cluster;
   const note = behind.note.bind(behind);
@@ -42,27 +42,27 @@ function noteAfter(event: () => unknown): void {
   };
 }
 
-/** Every way in which a blob can come. */
+/** Every way to write a blob. */
 const ways: readonly { readonly name: string; readonly write: (store: BlobStore) => Promise<unknown> }[] = [
   { name: 'bytes', write: (store) => store.write(bytes) },
   { name: 'a stream with a digest', write: (store) => store.write(stream(bytes), { expect: digestBlob(bytes) }) },
   { name: 'a stream with a hash', write: (store) => store.write(stream(bytes), { expect: { hash } }) },
-  { name: 'a stream without one', write: (store) => store.write(stream(bytes)) },
+  { name: 'a stream without a hash', write: (store) => store.write(stream(bytes)) },
   {
-    name: 'one of many',
+    name: 'a batch',
     write: async (store) => (await store.writeMany([{ digest: digestBlob(bytes), bytes }]))[0],
   },
 ];
 
 describe('a write', () => {
-  it('is on all nodes, and says on how many', async () => {
+  it('reaches all replicas, and reports their number', async () => {
     const store = await openCluster();
     expect(await store.write(bytes)).toMatchObject({ existed: false, copies: 3 });
     expect(await holders()).toEqual(names);
     expect(await cluster.readBehind()).toEqual([]);
   });
 
-  it.each(ways)('of $name succeeds without a minority, which is noted as behind', async ({ write }) => {
+  it.each(ways)('of $name succeeds without a minority, which is marked stale', async ({ write }) => {
     const store = await openCluster();
     cluster.silent.add('c');
     expect(await write(store)).toMatchObject({ copies: 2 });
@@ -70,7 +70,7 @@ describe('a write', () => {
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });
 
-  it.each(ways)('of $name goes on to who became a replica without it', async ({ write }) => {
+  it.each(ways)('of $name also reaches a node that became a replica meanwhile', async ({ write }) => {
     const store = await openCluster();
     cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
@@ -82,26 +82,29 @@ describe('a write', () => {
     expect(await holders()).toEqual(['a', 'b']);
   });
 
-  // One with a hash is asked about first, and the event would come with that question.
+  // A write with a hash starts with a lookup, which would trigger the event too early.
   const unasked = ways.filter(({ name }) => name !== 'a stream with a hash');
-  it.each(unasked)('of $name is new, also where it is repeated and then finds its own copies', async ({ write }) => {
-    const store = await openCluster();
-    cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: [], leaving: [] }] };
-    noteAfter(async () => {
-      for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
-      cluster.placement = { bits: 0, groups: [{ replicas: names, joining: [], leaving: [] }] };
-    });
-    expect(await write(store)).toMatchObject({ existed: false, copies: 3 });
-  });
+  it.each(unasked)(
+    'of $name reports a new blob even if a retry finds the replicas of the first attempt',
+    async ({ write }) => {
+      const store = await openCluster();
+      cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: [], leaving: [] }] };
+      noteAfter(async () => {
+        for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
+        cluster.placement = { bits: 0, groups: [{ replicas: names, joining: [], leaving: [] }] };
+      });
+      expect(await write(store)).toMatchObject({ existed: false, copies: 3 });
+    },
+  );
 
   it.each([
     { name: 'bytes', write: (store: BlobStore, blob: Uint8Array) => store.write(blob) },
     {
-      name: 'one of many',
+      name: 'a batch',
       write: async (store: BlobStore, blob: Uint8Array) =>
         (await store.writeMany([{ digest: digestBlob(blob), bytes: blob }]))[0],
     },
-  ])('of $name finds the node that is back when the next one goes', async ({ write }) => {
+  ])('of $name uses a recovered node when another one fails', async ({ write }) => {
     const store = await openCluster();
     cluster.silent.add('c');
     await write(store, bytes);
@@ -113,7 +116,7 @@ describe('a write', () => {
   it.each([
     { why: 'all nodes are in maintenance', code: 'no_node', away: 'inMaintenance', nodes: names },
     { why: 'a majority is known to be down', code: 'too_few_replicas', away: 'down', nodes: ['b', 'c'] },
-    { why: 'a majority does not answer', code: 'replication_failed', away: 'silent', nodes: ['b', 'c'] },
+    { why: 'a majority does not respond', code: 'replication_failed', away: 'silent', nodes: ['b', 'c'] },
     { why: 'the node is cut off from the metadata', code: 'unavailable', away: 'cutOff', nodes: ['a'] },
   ] as const)('fails with $code when $why', async ({ code, away, nodes }) => {
     const store = await openCluster();
@@ -121,7 +124,7 @@ describe('a write', () => {
     expect(await codeOf(store.write(bytes))).toBe(code);
   });
 
-  it('waits for as many copies as are wanted, and says what is missing', async () => {
+  it('waits for the requested number of replicas, or reports what is missing', async () => {
     const store = await openCluster();
     const others = Buffer.from('wanted on three');
     expect(await store.write(bytes, { copiesMin: 3 })).toMatchObject({ existed: false, copies: 3 });
@@ -136,14 +139,14 @@ describe('a write', () => {
   it.each([
     { name: 'bytes', write: (store: BlobStore) => store.write(bytes, { copiesMin: 3 }) },
     {
-      name: 'one of many',
+      name: 'a batch',
       write: async (store: BlobStore) => {
         const [answer] = await store.writeMany([{ digest: digestBlob(bytes), bytes }], { copiesMin: 3 });
         if (answer instanceof CairnError) throw answer;
         return answer;
       },
     },
-  ])('of $name that fails for want of copies leaves nothing that is relied on and not noted', async ({ write }) => {
+  ])('of $name that has a majority but too few replicas still marks the missing ones stale', async ({ write }) => {
     const store = await openCluster();
     cluster.silent.add('c');
     expect(await codeOf(write(store))).toBe('replication_failed');
@@ -155,7 +158,7 @@ describe('a write', () => {
     expect(await store.stat([hash], { copiesMin: 3 })).toEqual([{ size: bytes.length }]);
   });
 
-  it('tells what all nodes say of the bytes, and what the source says', async () => {
+  it('returns the error that all replicas agree on, or that of the source', async () => {
     const store = await openCluster();
     for (const expected of [{ hash }, digestBlob(bytes)]) {
       const others = stream(Buffer.from('in three pieces'));
@@ -170,7 +173,7 @@ describe('a write', () => {
   });
 });
 
-/** Starts with 0 or 1, as a bit: the group that it belongs to when there are two. */
+/** A blob whose hash starts with this bit, which is its partition when there are two. */
 function blobOf(group: 0 | 1): Uint8Array {
   for (let i = 0; ; i++) {
     const found = Buffer.from(`blob ${i}`);
@@ -178,7 +181,7 @@ function blobOf(group: 0 | 1): Uint8Array {
   }
 }
 
-it('answers writes without waiting for those that go to nodes which hang', async () => {
+it('acknowledges a write without waiting for other writes to stalled nodes', async () => {
   const groups = ['bcd', 'abc'].map((nodes) => ({ replicas: [...nodes], joining: [], leaving: [] }));
   cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 1, groups } });
   const store = cluster.storeAt('a');
@@ -191,15 +194,15 @@ it('answers writes without waiting for those that go to nodes which hang', async
   expect(isAnswered).toBe(false);
 });
 
-describe('a question', () => {
-  it('about a blob that only a minority has is answered for readers, and not for those who rely on it', async () => {
+describe('a lookup', () => {
+  it('finds a blob on a minority for readers, but not for callers that rely on it', async () => {
     const store = await openCluster();
     await cluster.stores.get('b')!.write(bytes);
     expect(await store.stat([hash])).toEqual([{ size: bytes.length }]);
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
   });
 
-  it('notes who has missed a blob before that is relied on, as its writer may not have come to it', async () => {
+  it('marks the replicas that lack a blob stale before a caller relies on it', async () => {
     const store = await openCluster();
     for (const name of ['a', 'b']) await cluster.stores.get(name)!.write(bytes);
     cluster.cutOff.add('a');
@@ -209,7 +212,7 @@ describe('a question', () => {
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });
 
-  it('about a blob is not relied on when most nodes that keep it by now have yet to get it', async () => {
+  it('does not confirm a blob that a majority of its new replicas lacks', async () => {
     const store = await openCluster();
     cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
@@ -221,7 +224,7 @@ describe('a question', () => {
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
   });
 
-  it('does not wait for a node that hangs, nor does a deletion', async () => {
+  it('does not wait for a stalled node, and neither does a delete', async () => {
     const store = await openCluster();
     const unknown = digestBlob(Buffer.from('nowhere')).hash;
     await store.write(bytes);
@@ -232,7 +235,7 @@ describe('a question', () => {
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });
 
-  it('waits once for a node that hangs, and then does without', async () => {
+  it('waits for a stalled node once, and then skips it', async () => {
     const clock = new ManualClock();
     cluster = await MemoryCluster.open({ names, clock, placement: roundPlacement(names, 3, 0) });
     const store = cluster.storeAt('a');
@@ -249,7 +252,7 @@ describe('a question', () => {
     expect(await store.delete([hash])).toEqual([false]);
   });
 
-  it('is never answered with a guess', async () => {
+  it('fails instead of guessing', async () => {
     const store = await openCluster();
     cluster.silent.add('c');
     expect(await store.stat([hash])).toEqual([undefined]);
@@ -261,7 +264,7 @@ describe('a question', () => {
 });
 
 describe('a reader', () => {
-  it('does not notice that a node is lost in the middle', async () => {
+  it('does not notice the loss of a node during the read', async () => {
     const store = await openCluster();
     for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
     const handle = (await store.open(hash)) as BlobHandle;
@@ -272,7 +275,7 @@ describe('a reader', () => {
   });
 });
 
-it('reads elsewhere when the nearest node hangs', async () => {
+it('reads from another replica when the nearest one stalls', async () => {
   cluster = await MemoryCluster.open({ names: ['a', 'b', 'c', 'd'], placement: roundPlacement(['b', 'c', 'd'], 3, 0) });
   const store = cluster.storeAt('a');
   await store.write(bytes);
@@ -283,7 +286,7 @@ it('reads elsewhere when the nearest node hangs', async () => {
 });
 
 describe('a deletion', () => {
-  it('is noted for nodes that are away', async () => {
+  it('marks offline replicas stale', async () => {
     const store = await openCluster();
     await store.write(bytes);
     cluster.silent.add('c');
@@ -292,7 +295,7 @@ describe('a deletion', () => {
     expect(await cluster.readBehind()).toEqual(['c/0']);
   });
 
-  it('has all nodes compare when most have not heard of it', async () => {
+  it('marks all replicas stale when a majority has missed it', async () => {
     const store = await openCluster();
     await store.write(bytes);
     for (const name of ['b', 'c']) cluster.silent.add(name);
@@ -301,7 +304,7 @@ describe('a deletion', () => {
     expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
   });
 
-  it('fails without a majority, and deletes nothing when that is known before', async () => {
+  it('fails without a majority, and deletes nothing if that is known in advance', async () => {
     const store = await openCluster();
     await store.write(bytes);
     for (const name of ['b', 'c']) cluster.down.add(name);
@@ -309,7 +312,7 @@ describe('a deletion', () => {
     expect(await holders()).toEqual(names);
   });
 
-  it('needs every node that could bring the blob back, as long as that has old ones', async () => {
+  it('requires every node with pre-existing blobs', async () => {
     const store = await openCluster();
     await store.write(bytes);
     cluster.withOldBlobs.add('c');
@@ -321,7 +324,7 @@ describe('a deletion', () => {
   });
 });
 
-it('lists blobs without a lost node that others have replaced, unless that brought some along', async () => {
+it('lists blobs without a lost and replaced node, unless it had pre-existing blobs', async () => {
   const groups = [{ replicas: names, joining: [], leaving: ['d'] }];
   cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups } });
   const store = cluster.storeAt('a');
@@ -332,7 +335,7 @@ it('lists blobs without a lost node that others have replaced, unless that broug
   expect(await codeOf(store.list({ limit: 10 }))).toBe('unavailable');
 });
 
-it('knows what is absent without lost nodes, once others have all that these had', async () => {
+it('reports a blob absent without lost nodes, once their data is on other nodes', async () => {
   const lost = ['d', 'e'];
   const groups = [{ replicas: names, joining: [], leaving: lost }];
   cluster = await MemoryCluster.open({ names: [...names, ...lost], placement: { bits: 0, groups } });
@@ -348,7 +351,7 @@ it('knows what is absent without lost nodes, once others have all that these had
   expect(await outcomes()).toEqual(['unavailable', 'unavailable', 'unavailable']);
 });
 
-it('lists what a failed write has left on some nodes for whoever cleans up', async () => {
+it('lists for GC the blobs that a failed write left on a minority', async () => {
   const store = await openCluster();
   await cluster.stores.get('c')!.write(bytes);
   expect(await store.list({ limit: 1 })).toEqual([]);
@@ -358,14 +361,14 @@ it('lists what a failed write has left on some nodes for whoever cleans up', asy
   expect(await store.list(withStrays)).toEqual([digestBlob(bytes)]);
 });
 
-it('estimates how much there is without a node that is away', async () => {
+it('estimates usage without an offline node', async () => {
   const store = await openCluster();
   await store.write(bytes);
   for (const nodes of [cluster.down, cluster.hanging]) nodes.add('c');
   expect(await store.usage()).toEqual({ blobs: 1, bytes: bytes.length });
 });
 
-it('waits for writes of the blobs that it is asked about, and for no others', async () => {
+it('settled waits only for writes of the given blobs', async () => {
   await openCluster();
   const store = cluster.storeAt('a');
   let goOn = () => {};
@@ -391,7 +394,7 @@ it('waits for writes of the blobs that it is asked about, and for no others', as
   await Promise.all([writing, settled]);
 });
 
-it('says when it has not heard where copies lie', async () => {
+it('settled fails if the placement does not arrive', async () => {
   await openCluster();
   expect(await codeOf(cluster.storeAt('a').settled([], 1))).toBe('unavailable');
 });

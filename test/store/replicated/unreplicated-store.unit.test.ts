@@ -1,4 +1,4 @@
-// What becomes of writes and deletions that are under way when others begin to keep copies.
+// Writes and deletes that are in flight when replication begins.
 
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import type { BlobStore } from '../../../src/base/blob-store.js';
@@ -29,7 +29,7 @@ async function holders(): Promise<string[]> {
   return found;
 }
 
-/** Others begin to keep copies in the middle of it. */
+/** An upload during which replication begins. */
 async function* upload() {
   yield bytes.subarray(0, 1000);
   isReplicated = true;
@@ -40,24 +40,24 @@ it.each([
   { name: 'a stream', write: () => store.write(upload()) },
   { name: 'a stream with a digest', write: () => store.write(upload(), { expect: digestBlob(bytes) }) },
   {
-    name: 'one of many',
+    name: 'a batch',
     async write() {
       const writing = store.writeMany([{ digest: digestBlob(bytes), bytes }]);
       isReplicated = true;
       return (await writing)[0];
     },
   },
-])('takes $name to the others before the answer', async ({ write }) => {
+])('replicates $name before it acknowledges the write', async ({ write }) => {
   expect(await write()).toMatchObject({ existed: false, copies: 3 });
   expect(await holders()).toEqual(names);
 });
 
-it('calls a blob new that the others have copied from here before it is answered', async () => {
+it('reports a blob as new although the replicas fetched it before the acknowledgement', async () => {
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
   expect(await store.write(upload())).toMatchObject({ existed: false, copies: 3 });
 });
 
-it('takes nothing to the others for a writer who has gone', async () => {
+it('does not replicate a canceled write', async () => {
   const leaving = new AbortController();
   for (const name of ['b', 'c']) cluster.hanging.add(name);
   const writing = store.write(upload(), { signal: leaving.signal });
@@ -66,14 +66,14 @@ it('takes nothing to the others for a writer who has gone', async () => {
   await expect(writing).rejects.toMatchObject({ code: 'canceled' });
 });
 
-it('writes and deletes here alone until then', async () => {
+it('writes and deletes only locally before replication begins', async () => {
   expect(await store.write(bytes)).toMatchObject({ existed: false });
   expect(await holders()).toEqual(['a']);
   expect(await store.delete([hash])).toEqual([true]);
   expect(await holders()).toEqual([]);
 });
 
-it('deletes copies that the others have made meanwhile', async () => {
+it('deletes the replicas that were created during the delete', async () => {
   await store.write(bytes);
   await cluster.stores.get('b')!.write(bytes);
   const deleting = store.delete([hash]);

@@ -1,4 +1,5 @@
-// Parts go when nothing needs them, and none that a client of any node has named or holds. And the simulation would notice.
+// GC deletes unreachable blobs, and none that a client of any node has named or holds. The simulation detects planted
+// bugs.
 
 import { describe, expect, it } from 'vitest';
 import { findPlantedBug } from '../../../support/find-planted-bug.js';
@@ -7,7 +8,7 @@ import type { SeededRandom } from '../../../support/random.js';
 import { type PlantedBug, SimulatedCluster } from '../../../support/simulated-cluster.js';
 import { SimulatedNames } from '../../../support/simulated-names.js';
 
-/** `rounds` is how often something happens to a node. */
+/** `rounds` is the number of faults that are injected. */
 async function simulate(random: SeededRandom, rounds: number, bug?: PlantedBug): Promise<SimulatedNames> {
   const cluster = new SimulatedCluster(random, bug);
   try {
@@ -24,13 +25,13 @@ async function simulate(random: SeededRandom, rounds: number, bug?: PlantedBug):
   }
 }
 
-itRandom('keeps its word to clients that hold parts of a cluster, and deletes the others', 2, async (random) => {
+itRandom('keeps the blobs that clients of a cluster hold, and deletes the others', 2, async (random) => {
   const { brokenHoldsCount, deletedCount } = await simulate(random, 0);
   expect(brokenHoldsCount).toBe(0);
   expect(deletedCount).toBeGreaterThan(0);
 });
 
-itRandom('loses no part that has a name while nodes crash and freeze', 3, async (random) => {
+itRandom('loses no named blob while nodes crash and freeze', 3, async (random) => {
   await simulate(random, 4);
 });
 

@@ -1,4 +1,4 @@
-// How nodes agree on what is deleted, one step at a time.
+// The two-phase delete, step by step.
 
 import { afterEach, expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../../src/base/digest.js';
@@ -18,7 +18,7 @@ const bytes = Buffer.from('a part');
 let cluster: MemoryCluster;
 afterEach(() => cluster.close());
 
-/** Three nodes that have the part. */
+/** Three nodes that have the collectable blob. */
 async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   const clock = new ManualClock();
   cluster = await MemoryCluster.open({ names, clock, placement: roundPlacement(names, 3, 0) });
@@ -32,7 +32,7 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   const nodeOf = (name: string): DeleteParticipant => {
     const own = nodes.get(name)!;
     const reached = <T>(call: () => Promise<T>) => {
-      if (silent.has(name)) throw new CairnError('unavailable', `${name} does not answer`);
+      if (silent.has(name)) throw new CairnError('unavailable', `${name} does not respond`);
       return call();
     };
     return {
@@ -57,7 +57,7 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   return { clock, nodes, sweeps, collectable, holders };
 }
 
-it('deletes a part on all nodes', async () => {
+it('deletes a collectable blob on all nodes', async () => {
   const { sweeps, collectable, holders } = await begin();
   const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
   expect(parts).toEqual([collectable]);
@@ -67,20 +67,20 @@ it('deletes a part on all nodes', async () => {
   expect(await cluster.readBehind()).toEqual([]);
 });
 
-it('leaves alone what a client of any node holds', async () => {
+it('skips a blob that a client of any node holds', async () => {
   const { sweeps, collectable, holders } = await begin({ heldAt: 'c' });
   const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
   expect([parts, (await end(parts)).deleted]).toEqual([[], []]);
   expect(await holders()).toEqual(names);
 });
 
-it('leaves alone what one node keeps for its own sake', async () => {
+it('skips a blob that is standalone on one node', async () => {
   const { nodes, sweeps, collectable } = await begin();
   await nodes.get('c')!.write(bytes);
   expect((await sweeps.condemn([collectable], 'unneeded')).blobs).toEqual([]);
 });
 
-it('notes who has missed a deletion', async () => {
+it('marks a replica stale that misses the delete', async () => {
   const { sweeps, collectable, holders } = await begin();
   cluster.down.add('c');
   cluster.silent.add('c');
@@ -90,14 +90,14 @@ it('notes who has missed a deletion', async () => {
   expect(await cluster.readBehind()).toEqual(['c/0']);
 });
 
-it('deletes nothing while somebody who has clients does not answer', async () => {
+it('deletes nothing while a node with clients does not respond', async () => {
   const { sweeps, collectable, nodes } = await begin();
   cluster.silent.add('c');
   await expect(sweeps.condemn([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
   expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
 });
 
-it('refuses an order that too few nodes can carry out, and leaves nothing behind', async () => {
+it('refuses an explicit delete without a quorum, and leaves nothing prepared', async () => {
   const { sweeps, collectable, nodes, holders } = await begin();
   for (const name of ['b', 'c']) cluster.silent.add(name);
   const { blobs, refused, end } = await sweeps.condemn([collectable], 'ordered');
@@ -108,7 +108,7 @@ it('refuses an order that too few nodes can carry out, and leaves nothing behind
   expect(await cluster.readBehind()).toEqual([]);
 });
 
-it('knows beforehand what cannot be deleted', async () => {
+it('knows in advance which blobs cannot be deleted', async () => {
   const { sweeps, collectable } = await begin();
   const code = () => sweeps.refusals([collectable]).get(hashKey(collectable))?.code;
   expect(code()).toBe(undefined);
@@ -123,7 +123,7 @@ it('knows beforehand what cannot be deleted', async () => {
   expect(code()).toBe('unavailable');
 });
 
-it('has a node delete that is no place of the blob, but may have it from before', async () => {
+it('also deletes on a node that is no replica but may have the blob from before it joined', async () => {
   const { sweeps, collectable, holders } = await begin();
   cluster.placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: [], leaving: [] }] };
   cluster.withOldBlobs.add('c');
@@ -132,7 +132,7 @@ it('has a node delete that is no place of the blob, but may have it from before'
   expect(await holders()).toEqual([]);
 });
 
-it('has everybody compare when most have not deleted theirs', async () => {
+it('marks all replicas stale when the commit has no quorum', async () => {
   const { sweeps, collectable, holders } = await begin();
   const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
   for (const name of ['b', 'c']) cluster.silent.add(name);
@@ -141,7 +141,7 @@ it('has everybody compare when most have not deleted theirs', async () => {
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
 });
 
-it('spares what is stored again before the end', async () => {
+it('aborts the delete of a blob that is written before the commit', async () => {
   const { nodes, sweeps, collectable, holders } = await begin();
   const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
   for (const own of nodes.values())
@@ -151,7 +151,7 @@ it('spares what is stored again before the end', async () => {
   expect(await cluster.readBehind()).toEqual([]);
 });
 
-it('has who would rely on a part wait for the outcome', async () => {
+it('makes a lookup that relies on a prepared blob wait for the outcome', async () => {
   const { nodes, sweeps, collectable } = await begin();
   const order: string[] = [];
   const { end } = await sweeps.condemn([collectable], 'unneeded');
@@ -160,13 +160,13 @@ it('has who would rely on a part wait for the outcome', async () => {
     .stat([collectable], { intent: 'hold' })
     .then(([stat]) => order.push(stat === undefined ? 'missing' : 'there'));
   await new Promise(setImmediate);
-  order.push('spared');
+  order.push('aborted');
   await end([]);
   await asking;
-  expect(order).toEqual(['spared', 'there']);
+  expect(order).toEqual(['aborted', 'there']);
 });
 
-it('gives parts back when nothing is heard of the sweep, and has their nodes compare', async () => {
+it('aborts a transaction that times out, and marks the replicas stale', async () => {
   const { clock, nodes, sweeps, collectable } = await begin();
   const { end } = await sweeps.condemn([collectable], 'unneeded');
   const isThere = async () => {

@@ -1,4 +1,4 @@
-// Notes lie on several nodes, and the later one wins wherever they meet. Here they are single letters, of which Z is the last.
+// Replicated key records merge by last-writer-wins. The values here are single letters, and Z is the latest.
 
 import { afterEach, expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -40,7 +40,7 @@ async function open(names: string, group: Partial<PlacementGroup> = {}): Promise
     const findReferences = async () => [{ blob, namespace: self, key: 'k' }];
     const own = new ReplicaKeyRecords({ keyRecords, map, clock: systemClock, isLater, findReferences });
     const of = (nodeId: string): NodeKeyRecords => {
-      if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not answer`);
+      if (cluster.silent.has(nodeId)) throw new CairnError('unavailable', `${nodeId} does not respond`);
       return nodes[nodeId]!.own;
     };
     const stores = new NodeStores({ of, clock: systemClock });
@@ -60,7 +60,7 @@ async function open(names: string, group: Partial<PlacementGroup> = {}): Promise
 const readAt = async ({ replicated }: Node) => String((await replicated.read([key]))[0]);
 const heldBy = async ({ keyRecords }: Node) => String((await keyRecords.read([key]))[0]);
 
-it('the later note wins on every node, in whichever order they come', async () => {
+it('the later record wins on every node, in any order of arrival', async () => {
   const { a, b, c } = await open('abc');
   await a!.replicated.write([note('M')]);
   await b!.replicated.write([note('Z')]);
@@ -68,7 +68,7 @@ it('the later note wins on every node, in whichever order they come', async () =
   expect(await Promise.all([a!, b!, c!].map(heldBy))).toEqual(['Z', 'Z', 'Z']);
 });
 
-it('a node that has missed a note is not believed until it has fetched it', async () => {
+it('a replica that missed a write is not trusted until it has backfilled', async () => {
   const { a, b, c } = await open('abc');
   await a!.replicated.write([note('A')]);
   cluster.silent.add('c');
@@ -83,7 +83,7 @@ it('a node that has missed a note is not believed until it has fetched it', asyn
   expect(await heldBy(b!)).toBe('B');
 });
 
-it('a node that was left alone is asked again when too few others are there', async () => {
+it('a backed-off node is tried again when it is needed for a quorum', async () => {
   const { a, c } = await open('abc');
   cluster.silent.add('c');
   await a!.replicated.write([note('A')]);
@@ -93,7 +93,7 @@ it('a node that was left alone is asked again when too few others are there', as
   expect(await heldBy(c!)).toBe('B');
 });
 
-it('all notes of a cluster are listed, and handed to a node that joins', async () => {
+it('lists all records of the cluster, and backfills a joining node', async () => {
   const { a, d } = await open('abcd');
   cluster.placement = roundPlacement([...'abcd'], 2);
   const keys = Array.from({ length: 20 }, (_, i) => digestBlob(Buffer.from(`${i}`)).hash).sort(Buffer.compare);
@@ -112,7 +112,7 @@ it('all notes of a cluster are listed, and handed to a node that joins', async (
   expect(d!.keyRecords.count).toBe(keys.length);
 });
 
-it('nothing is answered that only few nodes have, and nobody guesses', async () => {
+it('without a quorum, writes fail and reads do not guess', async () => {
   const { a, b } = await open('abcd', { replicas: ['b', 'c', 'd'] });
   for (const name of ['c', 'd']) cluster.silent.add(name);
   await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'replication_failed' });
@@ -123,7 +123,7 @@ it('nothing is answered that only few nodes have, and nobody guesses', async () 
   expect((await b!.replicated.findReferences([blob])).map(({ namespace }) => namespace)).toEqual(['b', 'c', 'd']);
 });
 
-it('a write is not answered by a node that was cut off meanwhile', async () => {
+it('a node that is disconnected during a write does not acknowledge it', async () => {
   const { a, b } = await open('abc');
   const merge = b!.own.mergeNotes.bind(b!.own);
   b!.own.mergeNotes = async (keyRecords) => {
@@ -133,7 +133,7 @@ it('a write is not answered by a node that was cut off meanwhile', async () => {
   await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('a note goes on to a node that has become a replica without it', async () => {
+it('a write also reaches a node that became a replica meanwhile', async () => {
   const { a, b } = await open('ab', { replicas: ['a'], joining: ['b'] });
   cluster.silent.add('b');
   const { behind } = cluster;
@@ -147,7 +147,7 @@ it('a note goes on to a node that has become a replica without it', async () => 
   expect(await heldBy(b!)).toBe('A');
 });
 
-it('references are found without a node that hangs, unless it has some from before it joined', async () => {
+it('finds references without a stalled node, unless it has pre-existing data', async () => {
   const { a, c } = await open('abc');
   const find = async () => (await a!.replicated.findReferences([blob])).map(({ namespace }) => namespace);
   c!.own.findReferences = () => new Promise(() => {});
@@ -157,7 +157,7 @@ it('references are found without a node that hangs, unless it has some from befo
   await expect(find()).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('a node that leaves has given the others what it alone had', async () => {
+it('a leaving node hands off the records that only it has', async () => {
   const { a, b, c, d } = await open('abcd', { replicas: ['b', 'c', 'd'], leaving: ['a'] });
   await a!.keyRecords.write([note('A')]);
   expect(await readAt(b!)).toBe('undefined');
@@ -165,7 +165,7 @@ it('a node that leaves has given the others what it alone had', async () => {
   expect(await Promise.all([a!, b!, c!, d!].map(heldBy))).toEqual(['undefined', 'A', 'A', 'A']);
 });
 
-it('drops a note, unless somebody writes it while it is found out whether it is stale', async () => {
+it('drops a record unless it is written during the staleness check', async () => {
   const { a } = await open('abc');
   await a!.replicated.write([note('A')]);
   const found = await a!.keyRecords.list(undefined, 10);

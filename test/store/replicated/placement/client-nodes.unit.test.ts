@@ -7,13 +7,13 @@ const node = (nodeId: string, isOnline = true, capabilities = [supportsTwoPhaseD
   capabilities,
 });
 
-it('names the nodes that are there', () => {
+it('lists the online nodes', () => {
   expect(clientNodes([node('a'), node('b', false)], ['a'])).toEqual(['a']);
 });
 
 it.each([
-  { name: 'away', nodes: [node('a'), node('old', false, [])], members: ['a'] },
-  { name: 'known to the metadata alone', nodes: [node('a')], members: ['a', 'old'] },
-])('deletes nothing as long as there is an older node, $name', ({ nodes, members }) => {
-  expect(() => clientNodes(nodes, members)).toThrow('not yet old');
+  { name: 'offline', nodes: [node('a'), node('old', false, [])], members: ['a'] },
+  { name: 'known only as a Raft member', nodes: [node('a')], members: ['a', 'old'] },
+])('refuses while there is an older node, $name', ({ nodes, members }) => {
+  expect(() => clientNodes(nodes, members)).toThrow('upgrade old');
 });

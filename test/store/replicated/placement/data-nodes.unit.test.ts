@@ -14,7 +14,7 @@ const node = (differences: Partial<ClusterNode>): ClusterNode => ({
 describe('dataNodes', () => {
   it.each<[string, Partial<ClusterNode>, string]>([
     ['that is there', {}, 'open'],
-    ['that was stopped a moment ago', { isOnline: false, state: 'offline' }, 'kept'],
+    ['that has just stopped', { isOnline: false, state: 'offline' }, 'kept'],
     [
       'that has been away for long',
       { isOnline: false, state: 'offline', since: now - limits.nodeAwayMillisecondsMax },
@@ -23,11 +23,11 @@ describe('dataNodes', () => {
     ['in maintenance', { isOnline: false, state: 'maintenance', since: 0 }, 'kept'],
     ['that is to be emptied', { state: 'draining' }, 'draining'],
     ['that is to be emptied, and has been away for long', { isOnline: false, state: 'draining', since: 0 }, 'lost'],
-  ])('uses a node %s as it should', (_, differences, use) => {
+  ])('classifies a node %s', (_, differences, use) => {
     expect(dataNodes([node(differences)], now)).toEqual([{ nodeId: 'n', zone: '', weight: 500, use }]);
   });
 
-  it('keeps blobs on masters only where there is no other node', () => {
+  it('places blobs on masters only if there is no datanode', () => {
     const master = node({ nodeId: 'm', roles: ['master'] });
     expect(dataNodes([master], now).map(({ use }) => use)).toEqual(['open']);
     expect(dataNodes([master, node({})], now).map(({ use }) => use)).toEqual(['excluded', 'open']);

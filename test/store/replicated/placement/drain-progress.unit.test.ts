@@ -7,9 +7,19 @@ const three: Uses = { a: 'draining', b: 'open', c: 'open' };
 
 it.each<{ name: string; uses: Uses; replicas: string; leaving?: string; isOnline?: boolean; want: RegExp | undefined }>(
   [
-    { name: 'does not wait with a spare node', uses: { ...three, d: 'open' }, replicas: 'abc', want: undefined },
+    {
+      name: 'does not wait if there is an extra node',
+      uses: { ...three, d: 'open' },
+      replicas: 'abc',
+      want: undefined,
+    },
     { name: 'waits for a node to be added', uses: three, replicas: 'abc', want: /cairn cluster replicas 2/ },
-    { name: 'waits for a spare that is away', uses: { ...three, d: 'kept' }, replicas: 'abc', want: /maintenance: d$/ },
+    {
+      name: 'waits for an extra node that is offline',
+      uses: { ...three, d: 'kept' },
+      replicas: 'abc',
+      want: /maintenance: d$/,
+    },
     { name: 'waits for the node itself', uses: three, replicas: 'bc', leaving: 'a', isOnline: false, want: /start it/ },
   ],
 )('$name', ({ uses, replicas, leaving = '', isOnline = true, want }) => {

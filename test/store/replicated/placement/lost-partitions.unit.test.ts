@@ -1,4 +1,4 @@
-// Copies that are gone for good, in a placement that several nodes change at once.
+// Permanently lost replicas, in a placement that several nodes change concurrently.
 
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -43,10 +43,10 @@ const group = (replicas: string, joining = '', leaving = ''): PlacementGroup => 
   leaving: [...leaving],
 });
 
-/** `behind` are names of nodes with the numbers of groups. */
-async function place(groups: readonly PlacementGroup[], behind: readonly string[] = []): Promise<void> {
+/** Writes the placement and the stale marks, each given as a node id and a partition. */
+async function place(groups: readonly PlacementGroup[], stale: readonly string[] = []): Promise<void> {
   const value = encodePlacement({ bits: Math.log2(groups.length), groups });
-  const missed = behind.map(([nodeId, index]) => behindKey({ nodeId: nodeId!, group: Number(index) }));
+  const missed = stale.map(([nodeId, index]) => behindKey({ nodeId: nodeId!, group: Number(index) }));
   await kv.txn({
     success: [
       { kind: 'put', key: textKey(placementKey), value },
@@ -59,7 +59,7 @@ async function place(groups: readonly PlacementGroup[], behind: readonly string[
 const isKnown = (nodeId: string) => 'cdef'.includes(nodeId);
 const nodes = [...'cdef'].map((nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: 'open' }));
 
-it('a node without its disk is no copy any more, and counts as one that cannot be asked', async () => {
+it('a node that has lost its disk is no replica, and counts as unresponsive', async () => {
   await place([group('abc'), group('bcd', 'a'), group('bcd', '', 'a'), group('bcd')], ['a0', 'b0']);
   await Promise.all(['a', 'd'].map((nodeId) => loseStore(kv, nodeId)));
   const [a, d] = ['a', 'd'].map((nodeId) => expect.stringMatching(`^${nodeId} with`));
@@ -72,13 +72,13 @@ it('a node without its disk is no copy any more, and counts as one that cannot b
   expect([map.isBehind('a', 0), map.isBehind('b', 0)]).toEqual([false, true]);
 });
 
-it('groups are lost when those that are left do not know all blobs', async () => {
+it('a partition is lost when its remaining replicas may lack blobs', async () => {
   const groups = [group('abc'), group('abc'), group('ab'), group('acd'), group('ab', '', 'c'), group('a'), group('c')];
   await place([...groups, group('cde')], ['c0', 'c3', 'd3', 'c6', 'c7', 'd7', 'e7']);
   expect(lostGroups({ map }, isKnown)).toEqual([0, 2, 4, 5]);
 });
 
-it('lost groups go on with what is left, and only they', async () => {
+it('accepting a loss changes only the lost partitions, which keep what is left', async () => {
   const lost = [group('abc', 'd', 'e'), group('ab'), group('ab', 'f'), group('a')];
   const whole = [group('cde'), group('abc'), group('bcd'), group('c')];
   await place([...lost, ...whole], ['c0', 'd0', 'd4']);
@@ -92,7 +92,7 @@ it('lost groups go on with what is left, and only they', async () => {
   expect(lostGroups({ map }, isKnown)).toEqual([]);
 });
 
-it('a lost group without anybody to take it stays lost', async () => {
+it('a lost partition stays lost if no node can take it', async () => {
   await place([group('ab')]);
   await expect(acceptLoss(parts(), isKnown, [])).rejects.toMatchObject({ code: 'no_node' });
   expect(map.placement.groups).toEqual([group('ab')]);

@@ -1,4 +1,4 @@
-// A node that comes back with a new disk gets its blobs again, and nobody takes them for deleted.
+// A node that returns with a new disk is backfilled, and its missing blobs are not mistaken for deleted ones.
 
 import { expect, it } from 'vitest';
 import type { WriteResult } from '../../../../src/base/blob-store.js';
@@ -8,9 +8,9 @@ import { seededRandom } from '../../../support/random.js';
 import { SimulatedCluster } from '../../../support/simulated-cluster.js';
 
 it.each([
-  { name: 'when the others have everything', isOneBehind: false },
-  { name: 'when one other alone has something', isOneBehind: true },
-])('gives a node with an empty disk what it had, $name', async ({ isOneBehind }) => {
+  { name: 'when the other replicas are current', isOneBehind: false },
+  { name: 'when only one other replica has a blob', isOneBehind: true },
+])('backfills a node with an empty disk, $name', async ({ isOneBehind }) => {
   const random = seededRandom(3);
   const cluster = new SimulatedCluster(random);
   try {
@@ -19,7 +19,7 @@ it.each([
     const [first, second, third] = [...cluster.machines.values()];
     third!.isSilent = isOneBehind;
     const digests: Digest[] = [];
-    /** Fails while the metadata have no leader, which happens now and then. */
+    /** Fails while the metadata has no leader, which happens occasionally. */
     const write = (bytes: Uint8Array): Promise<WriteResult> =>
       first!.node!.replicated.write(bytes).catch((error: unknown) => {
         if (errorCode(error) !== 'unavailable') throw error;

@@ -1,5 +1,5 @@
-// Placement by steps, in a cluster whose nodes come, go, miss writes and come back. What must hold at every moment is the rule of
-// `placement.ts`: each blob whose write was answered is with a majority of its group's replicas.
+// Placement steps in a cluster whose nodes join, leave, miss writes and return. The invariant: each acknowledged blob
+// is always on a majority of its partition's replicas.
 
 import { describe, expect, it } from 'vitest';
 import { nextPlacement } from '../../../../src/store/replicated/placement/next-placement.js';
@@ -9,7 +9,7 @@ import { type DataNode, possibleReplicas } from '../../../../src/store/replicate
 import { itRandom } from '../../../support/it-random.js';
 import { type SeededRandom, seededRandom } from '../../../support/random.js';
 
-/** A cluster in which blobs are numbers, and only their being there counts. */
+/** A model of a cluster, in which blobs are just numbers. */
 class ModelCluster {
   nodes: DataNode[];
   copies: number;
@@ -57,7 +57,7 @@ class ModelCluster {
     return this.placement !== before;
   }
 
-  /** Some nodes miss the write by chance, as well as those that are not there. */
+  /** Offline nodes miss the write, and so do some random others. */
   write(random: SeededRandom, bits: number): void {
     const blob = this.#written++;
     const group = bits >> (16 - this.placement.bits);
@@ -71,7 +71,7 @@ class ModelCluster {
     this.#answered.set(bits, [...(this.#answered.get(bits) ?? []), blob]);
   }
 
-  /** Brings a node's copy of a group up to date. Answers false where the others that are there may lack something. */
+  /** Backfills a node's replica of a partition. Returns false if the online replicas may lack blobs. */
   fill(nodeId: string, group: number): boolean {
     const { replicas } = this.placement.groups[group]!;
     const there = replicas.filter((other) => this.isUp(other));
@@ -85,7 +85,7 @@ class ModelCluster {
     return true;
   }
 
-  /** Nodes report what they have done; each does its work with the given probability. */
+  /** Each node finishes and reports its moves with the given probability. */
   work(random: SeededRandom, probability: number): boolean {
     let isDone = false;
     for (const [group, { replicas, joining, leaving }] of this.placement.groups.entries()) {
@@ -109,7 +109,7 @@ class ModelCluster {
     return isDone;
   }
 
-  /** Steps and works until nothing is left to do. */
+  /** Runs steps and moves until the placement is stable. */
   settle(random: SeededRandom): number {
     for (let rounds = 0; rounds < 2000; rounds++) {
       const isChanged = this.step();
@@ -118,7 +118,7 @@ class ModelCluster {
     throw new Error('the placement does not come to rest');
   }
 
-  /** Answered blobs that fewer than a majority of their replicas have. */
+  /** The acknowledged blobs that are on fewer than a majority of their replicas. */
   lost(): number[] {
     return this.placement.groups.flatMap(({ replicas }, group) =>
       this.#answeredIn(group).filter(
@@ -127,7 +127,7 @@ class ModelCluster {
     );
   }
 
-  /** Groups that a fuller node could give to an emptier one, which makes them more even. */
+  /** The partitions whose move from a fuller node to an emptier one would improve the balance. */
   unevenGroups(): number[] {
     const loads = this.loads();
     const canTake = ({ nodeId, weight }: DataNode, from: string) => {
@@ -141,7 +141,7 @@ class ModelCluster {
     });
   }
 
-  /** For each node, how many groups it has. */
+  /** The number of partitions of each node. */
   loads(): Map<string, number> {
     const loads = new Map(this.nodes.map(({ nodeId }) => [nodeId, 0]));
     for (const nodeId of this.placement.groups.flatMap(({ replicas }) => replicas)) {
@@ -158,7 +158,7 @@ const nodes = (count: number, change: Partial<DataNode> = {}) =>
   Array.from({ length: count }, (_, i) => node(`${change.zone ?? 'n'}-${i}`, change));
 const racks = (...counts: number[]) => counts.flatMap((count, i) => nodes(count, { zone: `rack${i}` }));
 
-/** Lets a cluster come to rest, changes it, lets it come to rest again, and answers how many copies were made by that. */
+/** Changes a stable cluster, lets it settle, and returns how many replicas that created. */
 function copiesMade(cluster: ModelCluster, change: () => void): number {
   cluster.settle(seededRandom(1));
   const before = cluster.placement.groups;
@@ -170,7 +170,7 @@ function copiesMade(cluster: ModelCluster, change: () => void): number {
   return added.reduce((sum, count) => sum + count, 0);
 }
 
-describe('at rest', () => {
+describe('a stable placement', () => {
   it.each([
     { name: 'equal nodes', given: nodes(10), share: () => 1 / 10 },
     {
@@ -193,7 +193,7 @@ describe('at rest', () => {
     expect(strays.map(({ nodeId }) => [nodeId, loads.get(nodeId)])).toEqual([]);
   });
 
-  it('no two copies are in one rack while there are others', () => {
+  it('has no two replicas in one rack while other racks are available', () => {
     const given = racks(5, 3, 2, 2);
     const cluster = new ModelCluster(given, 3);
     cluster.settle(seededRandom(1));
@@ -213,18 +213,18 @@ describe('moves no more than needed', () => {
     expect([moved, cluster.loads().get('new')]).toEqual([share, share]);
   });
 
-  it('copies of a lost node are made again, and nothing else moves', () => {
+  it('the replicas of a lost node are recreated, and nothing else moves', () => {
     const cluster = new ModelCluster(nodes(8), 3);
     const moved = copiesMade(cluster, () => cluster.change('n-0', { use: 'lost' }));
     expect(moved).toBe((3 * cluster.placement.groups.length) / 8);
   });
 
-  it('nothing moves while a node is away for a moment', () => {
+  it('nothing moves while a node is briefly offline', () => {
     const cluster = new ModelCluster(nodes(5), 3);
     expect(copiesMade(cluster, () => cluster.change('n-0', { use: 'kept' }))).toBe(0);
   });
 
-  it('the first node of a new rack does not get a copy of everything', () => {
+  it('the first node of a new rack does not get a replica of everything', () => {
     const cluster = new ModelCluster(racks(5, 5), 3);
     const moved = copiesMade(cluster, () => cluster.nodes.push(node('new', { zone: 'rack2' })));
     // Twice its share.
@@ -234,7 +234,7 @@ describe('moves no more than needed', () => {
 });
 
 describe('a step', () => {
-  it('makes copies before it evens out, and first where there are fewest', () => {
+  it('repairs before it balances, starting with the fewest replicas', () => {
     const cluster = new ModelCluster(nodes(6), 3);
     cluster.settle(seededRandom(1));
     const lostOf = (replicas: readonly string[]) => replicas.filter((each) => ['n-0', 'n-1'].includes(each)).length;
@@ -248,7 +248,7 @@ describe('a step', () => {
     expect(begun.filter(({ replicas }) => lostOf(replicas) === 2).length).toBe(Math.min(15, mostLost));
   });
 
-  it('keeps a lost node and a draining one where there is no other', () => {
+  it('keeps a lost node and a draining one if there is no replacement', () => {
     const cluster = new ModelCluster(nodes(3), 3);
     cluster.settle(seededRandom(1));
     cluster.change('n-0', { use: 'lost' });
@@ -259,7 +259,7 @@ describe('a step', () => {
     expect(cluster.placement.groups.every(({ replicas }) => replicas.length === 3)).toBe(true);
   });
 
-  it('cuts groups when there are too few of them, once nothing is under way', () => {
+  it('splits the partitions if there are too few, once no move is in progress', () => {
     const cluster = new ModelCluster(nodes(3), 3);
     cluster.nodes.push(...nodes(30, { zone: 'more' }));
     cluster.settle(seededRandom(1));
@@ -267,7 +267,7 @@ describe('a step', () => {
     expect(cluster.placement.groups.length).toBe(512);
   });
 
-  it('brings together what nodes had before there was a placement', () => {
+  it('merges the blobs that nodes had before the first placement', () => {
     const cluster = new ModelCluster(nodes(3), 3, ['n-0', 'n-1']);
     for (const { replicas, leaving } of cluster.placement.groups) {
       expect([...replicas, ...leaving].sort()).toEqual(['n-0', 'n-1']);
@@ -277,49 +277,45 @@ describe('a step', () => {
   });
 });
 
-describe('at every moment', () => {
-  itRandom(
-    'answered blobs are with a majority; in the end each has all its copies, and nodes are even',
-    6,
-    (random) => {
-      const zones = random.pick([1, 2, 3, 5]);
-      const fresh = (i: number) =>
-        node(`n${i}`, { zone: zones === 1 ? '' : `z${random.below(zones)}`, weight: random.between(1, 4) });
-      const count = random.between(1, 7);
-      const cluster = new ModelCluster(
-        Array.from({ length: count }, (_, i) => fresh(i)),
-        random.between(1, 5),
-      );
-      const written = Array.from({ length: 6 }, () => random.below(2 ** 16));
-      const isNeeded = (nodeId: string) =>
-        cluster.placement.groups.some(({ replicas }, group) => {
-          const others = replicas.filter((other) => other !== nodeId && cluster.isUp(other));
-          return replicas.includes(nodeId) && !others.some((other) => !cluster.behind.has(`${other}/${group}`));
-        });
-      for (let turn = 0; turn < 60; turn++) {
-        const { nodeId, use } = random.pick(cluster.nodes);
-        const event = random.below(24);
-        if (event === 0) cluster.nodes.push(fresh(count + turn));
-        else if (event === 1) cluster.change(nodeId, { use: use === 'draining' ? 'open' : 'draining' });
-        else if (event === 2) cluster.copies = random.between(1, 5);
-        else if (event === 3) cluster.change(nodeId, { weight: random.between(1, 4) });
-        else if (event === 4 && cluster.nodes.length > 1 && !isNeeded(nodeId)) {
-          cluster.nodes = cluster.nodes.filter((each) => each.nodeId !== nodeId);
-        } else if (event < 10)
-          cluster.change(nodeId, { use: use === 'open' ? 'kept' : use === 'kept' ? 'lost' : 'open' });
-        for (let i = 0; i < 4; i++) cluster.write(random, random.pick(written));
-        cluster.work(random, 0.5);
-        expect(cluster.lost()).toEqual([]);
-        cluster.step();
-        expect(cluster.lost()).toEqual([]);
-      }
-      cluster.nodes = cluster.nodes.map((each) => ({ ...each, use: 'open' }));
-      cluster.settle(random);
+describe('the invariant', () => {
+  itRandom('acknowledged blobs stay on a majority, and end up fully replicated and balanced', 6, (random) => {
+    const zones = random.pick([1, 2, 3, 5]);
+    const fresh = (i: number) =>
+      node(`n${i}`, { zone: zones === 1 ? '' : `z${random.below(zones)}`, weight: random.between(1, 4) });
+    const count = random.between(1, 7);
+    const cluster = new ModelCluster(
+      Array.from({ length: count }, (_, i) => fresh(i)),
+      random.between(1, 5),
+    );
+    const written = Array.from({ length: 6 }, () => random.below(2 ** 16));
+    const isNeeded = (nodeId: string) =>
+      cluster.placement.groups.some(({ replicas }, group) => {
+        const others = replicas.filter((other) => other !== nodeId && cluster.isUp(other));
+        return replicas.includes(nodeId) && !others.some((other) => !cluster.behind.has(`${other}/${group}`));
+      });
+    for (let turn = 0; turn < 60; turn++) {
+      const { nodeId, use } = random.pick(cluster.nodes);
+      const event = random.below(24);
+      if (event === 0) cluster.nodes.push(fresh(count + turn));
+      else if (event === 1) cluster.change(nodeId, { use: use === 'draining' ? 'open' : 'draining' });
+      else if (event === 2) cluster.copies = random.between(1, 5);
+      else if (event === 3) cluster.change(nodeId, { weight: random.between(1, 4) });
+      else if (event === 4 && cluster.nodes.length > 1 && !isNeeded(nodeId)) {
+        cluster.nodes = cluster.nodes.filter((each) => each.nodeId !== nodeId);
+      } else if (event < 10)
+        cluster.change(nodeId, { use: use === 'open' ? 'kept' : use === 'kept' ? 'lost' : 'open' });
+      for (let i = 0; i < 4; i++) cluster.write(random, random.pick(written));
+      cluster.work(random, 0.5);
       expect(cluster.lost()).toEqual([]);
-      for (const { replicas, joining, leaving } of cluster.placement.groups) {
-        expect([new Set(replicas).size, joining, leaving]).toEqual([possibleReplicas(cluster.aims), [], []]);
-      }
-      if (zones === 1) expect(cluster.unevenGroups()).toEqual([]);
-    },
-  );
+      cluster.step();
+      expect(cluster.lost()).toEqual([]);
+    }
+    cluster.nodes = cluster.nodes.map((each) => ({ ...each, use: 'open' }));
+    cluster.settle(random);
+    expect(cluster.lost()).toEqual([]);
+    for (const { replicas, joining, leaving } of cluster.placement.groups) {
+      expect([new Set(replicas).size, joining, leaving]).toEqual([possibleReplicas(cluster.aims), [], []]);
+    }
+    if (zones === 1) expect(cluster.unevenGroups()).toEqual([]);
+  });
 });

@@ -1,4 +1,5 @@
-// How the placement changes in the metadata. The simulated cluster has keepers, too, and nodes that come and go.
+// How the controller changes the placement in the metadata. The simulated cluster also runs controllers, with nodes
+// that come and go.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -22,11 +23,11 @@ interface Change {
   readonly reports: readonly MoveReport[];
   readonly nodes: readonly DataNode[];
   readonly copies?: number;
-  /** They have missed something just now, and the keeper has not heard of it. */
+  /** Nodes that have just been marked stale, which the controller has not seen yet. */
   readonly behind?: readonly string[];
 }
 
-/** What becomes of the groups, and which nodes are behind then. */
+/** Runs a step, and returns the partitions and the stale marks. */
 async function afterChange({ placement, reports, nodes, copies = 3, behind: missing = [] }: Change) {
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
   const { kv, behind } = cluster;
@@ -54,7 +55,7 @@ async function afterChange({ placement, reports, nodes, copies = 3, behind: miss
   return { groups, nodesBehind };
 }
 
-/** The same for a single group when b, which is to go, has reported this. */
+/** The same for a single partition, after the departing node b has sent this report. */
 function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
   const node = { zone: '', weight: 1 };
   return afterChange({
@@ -68,12 +69,12 @@ function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
   });
 }
 
-it('lets a node go that has left its last group', async () => {
+it('removes a node that has left its last partition', async () => {
   const group = { replicas: ['a'], joining: [], leaving: ['b'] };
   expect(await afterReport(group, 'left')).toEqual({ groups: [{ ...group, leaving: [] }], nodesBehind: [] });
 });
 
-it('takes a node that has blobs of a group of others for one that has missed deletions', async () => {
+it('marks a node with stray blobs as stale', async () => {
   const group = { replicas: ['a'], joining: [], leaving: [] };
   expect(await afterReport(group, 'stray')).toEqual({
     groups: [{ ...group, leaving: ['b'] }],
@@ -81,7 +82,7 @@ it('takes a node that has blobs of a group of others for one that has missed del
   });
 });
 
-it('expects nothing more from a lost node when others have taken its place', async () => {
+it('does not wait for a lost node that has been replaced', async () => {
   const { groups, nodesBehind } = await afterChange({
     placement: { bits: 0, groups: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
     reports: [{ nodeId: 'a', group: 0, outcome: 'filled' }],
@@ -97,18 +98,18 @@ it('expects nothing more from a lost node when others have taken its place', asy
 });
 
 it.each([
-  { behind: [], replicas: ['a', 'b'] },
-  { behind: ['b'], replicas: ['a', 'b', 'c'] },
-])('takes a copy away only while the others miss nothing: $behind', async ({ behind, replicas }) => {
+  { stale: [], replicas: ['a', 'b'] },
+  { stale: ['b'], replicas: ['a', 'b', 'c'] },
+])('removes a replica only while the others are current: $stale', async ({ stale, replicas }) => {
   const { groups } = await afterChange({
     ...{ placement: { bits: 0, groups: [{ replicas: ['a', 'b', 'c'], joining: [], leaving: [] }] }, reports: [] },
     nodes: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, zone: '', weight: 1, use: 'open' })),
-    ...{ copies: 2, behind },
+    ...{ copies: 2, stale },
   });
   expect(groups[0]!.replicas).toEqual(replicas);
 });
 
-it('forgets no report when more nodes are to join than fit into one change', async () => {
+it('loses no report when more joins are due than fit into one transaction', async () => {
   const bits = Math.ceil(Math.log2(limits.joinsPerChangeCountMax + 2));
   const groupsCount = 2 ** bits;
   const alone = { replicas: ['a'], joining: [], leaving: [] };

@@ -1,4 +1,4 @@
-// Groups are ranges of hashes, and a placement survives being written and read.
+// Partitions are hash ranges, and a placement survives encoding and decoding.
 
 import { isDeepStrictEqual } from 'node:util';
 import { expect, it } from 'vitest';
@@ -15,7 +15,7 @@ import {
 } from '../../../../src/store/replicated/placement/placement.js';
 import { seededRandom } from '../../../support/random.js';
 
-it.each([0, 1, 8, 13, 16])('every hash is behind the last one before its group, with 2^%d groups', (bits) => {
+it.each([0, 1, 8, 13, 16])('every hash sorts after lastBefore of its partition, with 2^%d partitions', (bits) => {
   const random = seededRandom(bits);
   for (let i = 0; i < 100; i++) {
     const hash = toHash(random.bytes(32));
@@ -26,7 +26,7 @@ it.each([0, 1, 8, 13, 16])('every hash is behind the last one before its group, 
   }
 });
 
-it('is read as it was written, and fits into one transaction for a thousand nodes', () => {
+it('round-trips, and fits into one transaction for a thousand nodes', () => {
   const random = seededRandom(1);
   const some = (count: number) => Array.from({ length: count }, () => `node-${random.below(1000)}`);
   const groups = Array.from({ length: 2 ** 14 }, () => ({
@@ -40,7 +40,7 @@ it('is read as it was written, and fits into one transaction for a thousand node
   expect(() => checkTxn({ success: [{ kind: 'put', key: textKey(placementKey), value }] })).not.toThrow();
 });
 
-it('is refused with another number of groups than it should have', () => {
+it('is rejected if it has the wrong number of partitions', () => {
   const group = { replicas: ['a'], joining: [], leaving: [] };
   expect(() => decodePlacement(encodePlacement({ bits: 1, groups: [group] }))).toThrow(
     expect.objectContaining({ code: 'corrupt' }),

@@ -1,9 +1,10 @@
-// The node with the lowest draw gets a group. So draws must be as different as dice, also for names and groups that are alike.
+// The node with the lowest draw gets a partition, so draws must be independent even for similar node ids and
+// partitions.
 
 import { expect, it } from 'vitest';
 import { draw, nameSeed } from '../../../../src/store/replicated/placement/rendezvous.js';
 
-it('chooses nodes as often as their weights say', () => {
+it('chooses nodes in proportion to their weights', () => {
   const nodes = Array.from({ length: 10 }, (_, i) => ({ seed: nameSeed(`node-${i}`), weight: i < 5 ? 1 : 3 }));
   const chosen = new Array<number>(nodes.length).fill(0);
   const groups = 20_000;

@@ -1,4 +1,4 @@
-// Who is behind is durable before a write is answered, or the write fails.
+// Stale marks are durable before a write is acknowledged, or else the write fails.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
@@ -9,7 +9,7 @@ import { encodePlacement, placementKey } from '../../../../src/store/replicated/
 import { countStale, StaleMarks } from '../../../../src/store/replicated/placement/stale-marks.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
-it('fails for all whose rows were to be written together', async () => {
+it('a failed transaction fails all marks of its batch', async () => {
   const behind = new StaleMarks({
     kv: {
       async txn() {
@@ -19,12 +19,12 @@ it('fails for all whose rows were to be written together', async () => {
     map: { placementRevision: 0, onChange: () => () => {} },
     clock: systemClock,
   });
-  const keyRecords = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
-  const outcomes = await Promise.allSettled(keyRecords);
+  const marking = [0, 1, 2].map((group) => behind.note(() => [{ nodeId: 'a', group }]));
+  const outcomes = await Promise.allSettled(marking);
   expect(outcomes.map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
 });
 
-it('counts copies that are lacking, but none for a node that leaves, as a lost one does', async () => {
+it('counts stale replicas and joining nodes, but not leaving nodes', async () => {
   const placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: ['c'], leaving: ['d'] }] };
   const { kv, behind } = await MemoryCluster.open({ names: [], placement });
   await behind.note(() => ['a', 'c', 'd'].map((nodeId) => ({ nodeId, group: 0 })));

@@ -1,4 +1,4 @@
-// A node whose store has gone back in time loses no blob, and brings back none that was deleted.
+// A node whose store was rolled back loses no blob, and resurrects no deleted one.
 
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
@@ -10,9 +10,14 @@ const interval = limits.generationMilliseconds;
 
 it.each([
   { name: 'an old copy', pause: 5 * interval, isThirdAway: false, rollbacksCount: 1 },
-  { name: 'an old copy, with a third node away', pause: 5 * interval, isThirdAway: true, rollbacksCount: 1 },
+  { name: 'an old copy, with a third node offline', pause: 5 * interval, isThirdAway: true, rollbacksCount: 1 },
   { name: 'a copy from just before a crash', pause: 0, isThirdAway: false, rollbacksCount: 0 },
-  { name: 'a copy from just before a crash, with a third node away', pause: 0, isThirdAway: true, rollbacksCount: 0 },
+  {
+    name: 'a copy from just before a crash, with a third node offline',
+    pause: 0,
+    isThirdAway: true,
+    rollbacksCount: 0,
+  },
 ])('recovers from $name', async ({ pause, isThirdAway, rollbacksCount }) => {
   const random = seededRandom(5);
   const cluster = new SimulatedCluster(random);
@@ -24,9 +29,9 @@ it.each([
     const deleted = await replicated.write(random.bytes(100));
     await sleep(cluster.clock, 5 * interval);
     const putBack = await cluster.snapshot(second!.name);
-    // The node's last writes do not reach its generation.
+    // The node's last writes are not reflected in its generation.
     second!.isKilled = pause === 0;
-    // If the third node missed the deletion, too, an unnoticed old copy could not be told from a blob that was stored again.
+    // If the third node also missed the delete, an undetected old copy would look like a blob that was written again.
     third!.isSilent = isThirdAway && pause > 0;
     await replicated.delete([deleted.digest.hash]);
     third!.isSilent = isThirdAway;
@@ -43,7 +48,7 @@ it.each([
   }
 });
 
-it('does not call a blob absent on the word of an old copy', async () => {
+it('does not report a blob absent on the evidence of an old copy', async () => {
   const random = seededRandom(5);
   const cluster = new SimulatedCluster(random);
   try {

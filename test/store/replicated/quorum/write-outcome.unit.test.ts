@@ -1,4 +1,4 @@
-// A refused write says why the replicas cannot take it, and what helps.
+// The error of a rejected write gives the cause and the remedy.
 
 import { expect, it } from 'vitest';
 import { MemoryCluster } from '../../../support/memory-cluster.js';

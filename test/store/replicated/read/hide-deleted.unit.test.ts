@@ -1,4 +1,4 @@
-// What readers see of the copies on a node that has yet to catch up.
+// What readers see of the blobs on a stale replica.
 
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';

@@ -1,4 +1,4 @@
-// What a node's blobs are like after it has compared them with the others'. The simulated cluster has nodes that come and go.
+// A node's blobs after a backfill. The simulated cluster covers nodes that come and go.
 
 import { expect, it } from 'vitest';
 import { hashHex } from '../../../../src/base/digest.js';
@@ -10,7 +10,7 @@ import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.j
 
 const names = ['a', 'b', 'c'];
 
-/** Makes the copies of node a like those of the others. */
+/** Backfills node a. */
 async function fill(
   cluster: MemoryCluster,
   known?: Parameters<MemoryCluster['movePartsAt']>[1],
@@ -20,7 +20,7 @@ async function fill(
   return deps.own;
 }
 
-it('keeps for its own sake what any other node does', async () => {
+it('stores a blob as standalone if any other node does', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const [here, near, far] = names.map((name) => cluster.stores.get(name)!);
   const [missed, lacking, collectable] = ['missed', 'lacking', 'part'].map((text) => Buffer.from(text));
@@ -37,7 +37,7 @@ it('keeps for its own sake what any other node does', async () => {
   await cluster.close();
 });
 
-it('does not bring back what one node has missed the deletion of, also when another is lost', async () => {
+it('does not resurrect a blob whose delete one node missed, even if another node is lost', async () => {
   const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
   const { down, silent } = cluster;
@@ -52,20 +52,20 @@ it('does not bring back what one node has missed the deletion of, also when anot
   expect(await cluster.readBehind()).toEqual(['c/0']);
   down.add('d');
   cluster.placement = { bits: 0, groups: [{ ...group, joining: ['a'] }] };
-  // Only d could say whether b has lost the blob, or others have deleted it.
+  // Only d could confirm whether b has lost the blob or the others have deleted it.
   await expect(fill(cluster)).rejects.toMatchObject({ code: 'unavailable' });
   const own = await fill(cluster, { isExpected: () => false });
   expect((await own.stat(hashes)).map((stat) => stat !== undefined)).toEqual([false, true]);
   await cluster.close();
 });
 
-it('does not take for deleted what a lost writer has left on most nodes, once somebody relies on it', async () => {
+it('keeps a blob that a crashed writer left on a majority, once a client relies on it', async () => {
   const group = { replicas: ['b', 'c', 'd'], joining: [], leaving: [] };
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('uploaded once more');
   const { hash } = digestBlob(bytes);
   await cluster.tombstones.record([hash], 'deleted');
-  // Nobody has noted that d has missed it.
+  // No stale mark records that d missed the write.
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
   expect(await cluster.storeAt('c').stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
   await cluster.behind.note(() => [{ nodeId: 'c', group: 0 }]);
@@ -78,9 +78,9 @@ it('does not take for deleted what a lost writer has left on most nodes, once so
 });
 
 it.each([
-  { what: 'was on its way to most nodes', replicas: ['a', 'b', 'c'], joining: [], holder: 'a' },
-  { what: 'was on its way to a node that was behind', replicas: ['lost', 'b', 'c'], joining: ['a'], holder: 'b' },
-])('does not take for deleted what $what when it asked', async ({ replicas, joining, holder }) => {
+  { what: 'was in flight to a majority', replicas: ['a', 'b', 'c'], joining: [], holder: 'a' },
+  { what: 'was in flight to a stale replica', replicas: ['lost', 'b', 'c'], joining: ['a'], holder: 'b' },
+])('keeps a blob that $what during the comparison', async ({ replicas, joining, holder }) => {
   const cluster = await MemoryCluster.open({
     names,
     placement: { bits: 0, groups: [{ replicas, joining, leaving: [] }] },
@@ -97,7 +97,7 @@ it.each([
     isExpected: () => false,
     writesSettled: async () => void (await stores.get('b')!.write(bytes)),
   });
-  // The last node fetches the blob right after it was asked for it, and then has missed nothing.
+  // The last node fetches the blob right after it was queried, and is then current.
   const staleSince = async () => {
     await stores.get('c')!.write(bytes);
     return undefined;
@@ -113,7 +113,7 @@ it.each([
   await cluster.close();
 });
 
-it('does not take a group for empty whose only node is away', async () => {
+it('does not treat a partition as empty while its only replica is offline', async () => {
   const group = { replicas: ['b'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('from before there were others');
@@ -126,7 +126,7 @@ it('does not take a group for empty whose only node is away', async () => {
   await cluster.close();
 });
 
-it('does not bring back what was deleted while it was away from a group that it joins', async () => {
+it('does not resurrect a blob that was deleted while the joining node was offline', async () => {
   const group = { replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 0, groups: [group] } });
   const { down, silent } = cluster;
@@ -143,7 +143,7 @@ it('does not bring back what was deleted while it was away from a group that it 
   await cluster.close();
 });
 
-it('deletes what was deleted, though somebody uploads something else for hours', async () => {
+it('drops deleted blobs without waiting for a long upload of another blob', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const deleted = Buffer.from('deleted while it was away');
   const { hash } = digestBlob(deleted);
@@ -169,10 +169,10 @@ it('deletes what was deleted, though somebody uploads something else for hours',
   await cluster.close();
 });
 
-it('joins a group only when everybody knows that', async () => {
+it('backfills a joining node only once all nodes know about the join', async () => {
   const group = { replicas: ['b'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
-  const late = Buffer.from('stored by somebody who did not know');
+  const late = Buffer.from('written by a node with an old placement');
   const deps = cluster.movePartsAt('a', {
     writesSettled: async () => void (await cluster.stores.get('b')!.write(late)),
   });
@@ -181,7 +181,7 @@ it('joins a group only when everybody knows that', async () => {
   await cluster.close();
 });
 
-it('fetches small blobs together, and what a node lacks elsewhere', async () => {
+it('fetches small blobs in batches, and falls back to other nodes', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const blobs = Array.from({ length: 50 }, (_, i) => Buffer.from(`small ${i}`));
   const large = Buffer.alloc(limits.packedBlobBytesMax + 1);
@@ -200,7 +200,7 @@ it('fetches small blobs together, and what a node lacks elsewhere', async () => 
   await cluster.close();
 });
 
-it('gives the others what it has from before it joins them', async () => {
+it('pushes the pre-existing blobs of a joining node to the replicas', async () => {
   const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   const [bytes, shared] = [Buffer.from('old'), Buffer.from('old, and a part')];
@@ -214,7 +214,7 @@ it('gives the others what it has from before it joins them', async () => {
   await cluster.close();
 });
 
-it('stops at once, however slowly it may copy', async () => {
+it('stops immediately, even while it is throttled', async () => {
   const group = { replicas: ['b', 'c'], joining: ['a'], leaving: [] };
   const cluster = await MemoryCluster.open({ names, placement: { bits: 0, groups: [group] } });
   for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(Buffer.from('lacking'));
@@ -228,7 +228,7 @@ it('stops at once, however slowly it may copy', async () => {
   await cluster.close();
 });
 
-it('begins again when it has not asked a node that has become a replica meanwhile', async () => {
+it('starts again if a node became a replica during the comparison', async () => {
   const cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: roundPlacement(names, 3, 0) });
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
@@ -253,7 +253,7 @@ it('begins again when it has not asked a node that has become a replica meanwhil
 });
 
 it.each([
-  { name: 'is kept, and the others are told to fetch it', recordsDeletions: true, want: [true, ['b/0', 'c/0']] },
+  { name: 'is kept, and the others are marked stale', recordsDeletions: true, want: [true, ['b/0', 'c/0']] },
   { name: 'is dropped while a node of release 0.2.0 may have deleted it', recordsDeletions: false, want: [false, []] },
 ])('a blob without a tombstone that a majority lacks $name', async ({ recordsDeletions, want }) => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
@@ -266,7 +266,7 @@ it.each([
   await cluster.close();
 });
 
-it('fetches a blob that was deleted and stored again, although one of its two holders has gone back unnoticed', async () => {
+it('fetches a blob that was deleted and stored again, although one of its two holders was rolled back unnoticed', async () => {
   const cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0) });
   const bytes = Buffer.from('stored twice');
   const { hash } = digestBlob(bytes);

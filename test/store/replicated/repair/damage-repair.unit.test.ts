@@ -9,7 +9,7 @@ import { TurnClock } from '../../../support/turn-clock.js';
 const bytes = Buffer.from('damaged on a');
 const digest = digestBlob(bytes);
 
-// `cluster-operations.system.test.ts` has the repair of a real file.
+// `cluster-operations.system.test.ts` covers the repair of a real file.
 it.each([
   { name: 'drops the copy of a deleted blob', replicas: 'abc', holders: 'a', isDeleted: true, isKept: false },
   {

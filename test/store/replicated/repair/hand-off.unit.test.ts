@@ -1,11 +1,11 @@
-// What becomes of the blobs of a node that leaves a group, when the others lack them.
+// Hand-off of blobs that the replicas lack.
 
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { leaveGroup } from '../../../../src/store/replicated/repair/hand-off.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
-it('has others keep for its own sake what they have as a part', async () => {
+it('makes a blob standalone on replicas that have it as collectable', async () => {
   const group = { replicas: ['b'], joining: [], leaving: ['a'] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: { bits: 0, groups: [group] } });
   const bytes = Buffer.from('stored by its digest, and a part of a file');
@@ -20,13 +20,13 @@ it('has others keep for its own sake what they have as a part', async () => {
 
 it.each([
   {
-    name: 'hands off what it has from before, also with a tombstone',
+    name: 'hands off a pre-existing blob even if it has a tombstone',
     hasOldBlobs: true,
     isDeleted: true,
     isLeft: true,
   },
   {
-    name: 'does not bring back what was deleted while it was away',
+    name: 'does not resurrect a blob that was deleted while the node was offline',
     hasOldBlobs: false,
     isDeleted: true,
     isLeft: false,

@@ -1,4 +1,4 @@
-// What a node does by itself. The simulated cluster has whole nodes.
+// The rebalancer of a single node. The simulated cluster covers whole nodes.
 
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.js';
@@ -11,9 +11,9 @@ import { MemoryCluster } from '../../../support/memory-cluster.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 it.each([
-  { name: 'tells when a node has no blobs but of its own groups', replicas: ['a'], leaving: [], isTold: true },
+  { name: 'reports when a node has blobs only of its own partitions', replicas: ['a'], leaving: [], isTold: true },
   {
-    name: 'does not while a node has some that it cannot give to others',
+    name: 'does not report while a node has blobs that it cannot hand off',
     replicas: ['b'],
     leaving: ['a'],
     isTold: false,
@@ -38,7 +38,7 @@ it.each([
   clock.stop();
 });
 
-it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is decided where they lie', async (what) => {
+it.each(['blobs', 'key records'])('reports stray pre-existing %s soon after the first placement', async (what) => {
   const clock = new TurnClock(limits.strayScanMilliseconds / 2);
   const nowhere = { bits: 0, groups: [{ replicas: [], joining: [], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement: nowhere, clock });
@@ -46,7 +46,7 @@ it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is dec
   const deps = cluster.movePartsAt('a', { hasOldBlobs: () => true });
   const mover = new Rebalancer({
     ...deps,
-    keyRecords: { ...deps.keyRecords, hasOwn: async () => what === 'notes' },
+    keyRecords: { ...deps.keyRecords, hasOwn: async () => what === 'key records' },
     kv: cluster.kv,
     onInPlace: async () => {},
     onFailed: () => {},
@@ -63,7 +63,7 @@ it.each(['blobs', 'notes'])('reports old %s of other groups soon after it is dec
   clock.stop();
 });
 
-it('moves a group once, though it sees other changes before its own', async () => {
+it('moves a partition only once, even if the map shows other changes first', async () => {
   const placement = { bits: 0, groups: [{ replicas: ['b'], joining: ['a'], leaving: [] }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
   const { behind } = cluster;
@@ -101,8 +101,8 @@ it('moves a group once, though it sees other changes before its own', async () =
 });
 
 it.each([
-  { name: 'a group that fails', code: 'unavailable', attemptsPerMinute: 8 * 24 },
-  { name: 'all groups while the disk is full', code: 'no_space', attemptsPerMinute: 8 * 4 },
+  { name: 'a partition that fails', code: 'unavailable', attemptsPerMinute: 8 * 24 },
+  { name: 'all partitions while the disk is full', code: 'no_space', attemptsPerMinute: 8 * 4 },
 ] as const)('leaves $name alone for a while, and longer each time', async ({ code, attemptsPerMinute }) => {
   const clock = new TurnClock(500);
   const placement = { bits: 3, groups: Array(8).fill({ replicas: ['b'], joining: ['a'], leaving: [] }) };

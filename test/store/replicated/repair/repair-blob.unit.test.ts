@@ -1,4 +1,4 @@
-// What is left of a blob is enough to make all its copies again.
+// One good replica is enough to repair all others.
 
 import { afterEach, expect, it } from 'vitest';
 import type { BlobHandle, BlobSource, WriteOptions, WriteResult } from '../../../../src/base/blob-store.js';
@@ -12,7 +12,7 @@ import { NodeStores } from '../../../../src/store/replicated/peers/node-stores.j
 import { repairBlob } from '../../../../src/store/replicated/repair/repair-blob.js';
 import { MemoryCluster, roundPlacement } from '../../../support/memory-cluster.js';
 
-/** Its blob is damaged until it is stored again. */
+/** A store whose blob is damaged until it is written again. */
 class DamagedStore extends ForwardingStore {
   isDamaged = false;
 
@@ -45,7 +45,7 @@ async function openCluster(): Promise<(silent?: string) => ReturnType<typeof rep
   cluster = await MemoryCluster.open({ names, placement: roundPlacement(names, 3, 0), openStore });
   return (silent) => {
     const of = (nodeId: string) => {
-      if (nodeId === silent) throw new CairnError('unavailable', 'no answer');
+      if (nodeId === silent) throw new CairnError('unavailable', 'no response');
       return cluster.stores.get(nodeId)!;
     };
     const nodes = new NodeStores({ of, clock: systemClock });
@@ -65,7 +65,7 @@ async function isKept(): Promise<(boolean | undefined)[]> {
 }
 
 it.each([true, undefined] as const)(
-  'copies that are missing or damaged are made from the last one (part: %s)',
+  'missing and damaged replicas are rewritten from the last good one (collectable: %s)',
   async (collectable) => {
     const mend = await openCluster();
     for (const name of ['b', 'c']) await storeOf(name).write(bytes, { collectable });
@@ -81,7 +81,7 @@ it.each([
   { standalone: 'b', collectable: 'c' },
   { standalone: 'c', collectable: 'b' },
 ])(
-  'a missing copy is standalone if that on $standalone is, and that on $part is a part',
+  'a repaired replica is standalone if that on $standalone is, although that on $collectable is not',
   async ({ standalone, collectable }) => {
     const mend = await openCluster();
     await storeOf(standalone).write(bytes);
@@ -91,7 +91,7 @@ it.each([
   },
 );
 
-it('a blob is lost when no copy is whole', async () => {
+it('a blob is lost when no replica is intact', async () => {
   const mend = await openCluster();
   await storeOf('b').write(bytes);
   storeOf('b').isDamaged = true;
@@ -99,7 +99,7 @@ it('a blob is lost when no copy is whole', async () => {
   expect(await isKept()).toEqual([undefined, true, undefined]);
 });
 
-it('a node that takes nothing fetches its copy later, and one that is silent is left alone', async () => {
+it('a node that accepts no writes is marked stale, and an unresponsive one is skipped', async () => {
   const mend = await openCluster();
   await storeOf('b').write(bytes);
   await storeOf('c').close();
@@ -110,7 +110,7 @@ it('a node that takes nothing fetches its copy later, and one that is silent is 
   expect(await cluster.readBehind()).toEqual(['a/0']);
 });
 
-it('a blob that is deleted meanwhile does not come back', async () => {
+it('a blob that is deleted during the repair is not resurrected', async () => {
   const mend = await openCluster();
   await storeOf('b').write(bytes);
   const { write } = DamagedStore.prototype;

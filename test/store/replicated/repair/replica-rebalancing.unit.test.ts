@@ -15,7 +15,7 @@ const aims = (...names: readonly string[]): PlacementTarget => ({
   ...{ nodes: names.map(node), copies: 2, bits: 4, isBehind: () => false, fillsPerNodeMax: 2 },
 });
 
-it('tells how far it is until a new node has its share, and ends the rate then', async () => {
+it('reports progress until a new node has its share, and then removes the rate limit', async () => {
   const clock = new ManualClock();
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'meta');
   const rows = await FollowedRows.open({ kv, clock, prefix: 'cluster/', onFailed: () => {} });
@@ -29,7 +29,7 @@ it('tells how far it is until a new node has its share, and ends the rate then',
     blobsPerGroup: async () => 10,
   });
   expect(rebalancing.info()).toMatchObject({ state: 'running', startedAt: undefined });
-  // Half of 16 groups with two copies each.
+  // Half of 16 partitions with two replicas each.
   expect(await rebalancing.start('balance_by_capacity', 5000)).toMatchObject({ state: 'running', totalChunks: 160 });
   await expect.poll(() => rebalancing.bytesPerSecond).toBe(5000);
   clock.advance(60_000);

@@ -1,4 +1,4 @@
-// What a node does with blobs that come to it together, if it cannot take all of them.
+// How a replica handles a batch of which it can admit only some blobs.
 
 import { expect, it } from 'vitest';
 import type { NamedBlob } from '../../../../src/base/blob-store.js';
@@ -19,7 +19,7 @@ const isOfSecond = ({ digest }: NamedBlob) => digest.hash[0]! >= 128;
 const mine = { replicas: ['a'], joining: [], leaving: [] };
 const theirs = { replicas: ['b'], joining: [], leaving: [] };
 
-/** The node `a` of two. The second half of the blobs is not its own, as far as it knows. */
+/** Node `a` of two. By its placement, the second half of the blobs belongs to the other node. */
 function open() {
   let placement: Placement = { bits: 1, groups: [mine, theirs] };
   const listeners = new Set<() => void>();
@@ -46,13 +46,13 @@ function open() {
 const codesOf = (answers: Awaited<ReturnType<LocalReplica['writeMany']>>) =>
   answers.map((answer) => (answer instanceof CairnError ? answer.code : 'stored'));
 
-it('takes all but those that belong elsewhere', async () => {
+it('admits all blobs except those of other partitions', async () => {
   const { own } = open();
   const answers = await own.writeMany(blobs);
   expect(codesOf(answers)).toEqual(blobs.map((blob) => (isOfSecond(blob) ? 'conflict' : 'stored')));
 });
 
-it('takes all but those that are being deleted', async () => {
+it('admits all blobs except those that are being deleted', async () => {
   const { own } = open();
   const [first, ...others] = blobs.filter((blob) => !isOfSecond(blob));
   async function* stalled() {
@@ -71,7 +71,7 @@ it('takes all but those that are being deleted', async () => {
   expect(codesOf(await waiting)).toEqual(['stored']);
 });
 
-it('is sent by itself what it did not take, as soon as it knows better', async () => {
+it('receives deferred blobs separately once it has the new placement', async () => {
   const { own, learn } = open();
   const nodes = new NodeStores({ of: () => own, clock: systemClock });
   const writes = new NodeWrites('b', nodes);

@@ -3,7 +3,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { PendingDeletes } from '../../../../src/store/replicated/replica/pending-deletes.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
-it('lets many calls wait for one sweep, without a warning of Node in the log', async () => {
+it('lets many lookups wait for one transaction without a listener warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   const clock = new ManualClock();

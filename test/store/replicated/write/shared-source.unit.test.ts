@@ -4,7 +4,7 @@ import { SharedSource } from '../../../../src/store/replicated/write/shared-sour
 import { ManualClock } from '../../../support/manual-clock.js';
 
 async function* pieces() {
-  // One buffer for all pieces, as files give them.
+  // One buffer for all pieces, as when reading a file.
   const buffer = new Uint8Array(1);
   for (let piece = 0; piece < 3; piece++) {
     buffer[0] = piece;
@@ -12,7 +12,7 @@ async function* pieces() {
   }
 }
 
-it('gives each piece to all readers before it asks for the next', async () => {
+it('delivers each piece to all readers before it reads the next', async () => {
   const shared = new SharedSource(pieces(), new ManualClock());
   const readers = [shared.reader(), shared.reader()];
   const read = await Promise.all(
@@ -31,7 +31,7 @@ it('gives each piece to all readers before it asks for the next', async () => {
   ]);
 });
 
-it('leaves a reader behind that holds up the others', async () => {
+it('drops a reader that stalls the others', async () => {
   const clock = new ManualClock();
   const shared = new SharedSource(pieces(), clock);
   const [quick, slow] = [shared.reader(), shared.reader()];
@@ -45,7 +45,7 @@ it('leaves a reader behind that holds up the others', async () => {
   await expect(slowPieces.next()).rejects.toMatchObject({ code: 'timeout' });
 });
 
-it("takes a time in which its own process was frozen for nobody's fault", async () => {
+it('does not blame a reader for a pause of the process', async () => {
   const timers: (() => void)[] = [];
   const after = (_: number, callback: () => void) => {
     timers.push(callback);
@@ -54,13 +54,13 @@ it("takes a time in which its own process was frozen for nobody's fault", async 
   const shared = new SharedSource(pieces(), { after });
   const [first, second] = [shared.reader(), shared.reader()];
   const next = first.pieces[Symbol.asyncIterator]().next();
-  // Every timer that was set before is over at once.
+  // All pending timers expire together.
   for (const callback of timers.splice(0)) callback();
   await second.pieces[Symbol.asyncIterator]().next();
   expect((await next).value).toEqual(Uint8Array.of(0));
 });
 
-it('does not wait for a reader that leaves before it has begun', async () => {
+it('does not wait for a reader that leaves before its first read', async () => {
   const shared = new SharedSource(pieces(), new ManualClock());
   const [gone, reader] = [shared.reader(), shared.reader()];
   const next = reader.pieces[Symbol.asyncIterator]().next();
