@@ -6,12 +6,12 @@ import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { CoordinatorCalls } from './coordinator-calls.js';
-import { Stewardship, type StewardshipDeps } from './coordinator-election.js';
+import { CoordinatorElection, type CoordinatorElectionDeps } from './coordinator-election.js';
 import { type Heartbeat, Heartbeats, type NodeReport, type NodeStats } from './heartbeats.js';
 import type { ClusterNode, NodeDescription } from './node-rows.js';
 import { type Nodes, noNode } from './nodes.js';
 
-export interface ClusterMemberDeps extends StewardshipDeps {
+export interface ClusterMemberDeps extends CoordinatorElectionDeps {
   readonly nodes: Nodes;
   readonly clock: Clock;
   /** Returns a client for the node at this URL. Its calls must time out within seconds. */
@@ -21,7 +21,7 @@ export interface ClusterMemberDeps extends StewardshipDeps {
   readonly onTrouble: (error: unknown) => void;
 }
 
-export type OwnDescription = Omit<NodeDescription, 'nodeId' | 'capacityBytes'>;
+export type LocalNodeDescription = Omit<NodeDescription, 'nodeId' | 'capacityBytes'>;
 
 /** A node with its heartbeat data from the coordinator. */
 export interface KnownNode extends ClusterNode {
@@ -31,7 +31,7 @@ export interface KnownNode extends ClusterNode {
 
 export class ClusterMember implements CoordinatorCalls {
   readonly #deps: ClusterMemberDeps;
-  readonly #stewardship: Stewardship;
+  readonly #election: CoordinatorElection;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -39,26 +39,26 @@ export class ClusterMember implements CoordinatorCalls {
   #trouble: { readonly error: unknown; readonly since: number } | undefined;
   #onJoined = () => {};
   /** The term that this node last resigned because it received no heartbeats, and when. Cleared by a heartbeat. */
-  #stoodBack: { readonly turn: number; readonly at: number } | undefined;
+  #resigned: { readonly term: number; readonly at: number } | undefined;
   /** The heartbeats that this node has received as the coordinator of `term`. */
-  #heard: { readonly turn: number; readonly heartbeats: Heartbeats } | undefined;
-  #question: { readonly askedAt: number; readonly isAnswered: Promise<void> } | undefined;
+  #received: { readonly term: number; readonly heartbeats: Heartbeats } | undefined;
+  #reportsRequest: { readonly sentAt: number; readonly settled: Promise<void> } | undefined;
   /** The coordinator's latest reports, by node id. */
   #reports: ReadonlyMap<string, NodeReport> = new Map();
 
   constructor(deps: ClusterMemberDeps) {
     this.#deps = deps;
-    this.#stewardship = new Stewardship(deps);
+    this.#election = new CoordinatorElection(deps);
   }
 
   /** Undefined unless this node is the coordinator. */
   get turn(): number | undefined {
-    return this.#stewardship.turn;
+    return this.#election.term;
   }
 
   /** Undefined while there is no coordinator. */
   get coordinatorId(): string | undefined {
-    return this.#stewardship.steward?.nodeId || undefined;
+    return this.#election.coordinator?.nodeId || undefined;
   }
 
   /** The latest heartbeat error, and the monotonic time at which the failures began. */
@@ -67,7 +67,7 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /** Fences the coordinator's transactions: see `CoordinatorElection.compare`. */
-  compare: Stewardship['compare'] = () => this.#stewardship.compare();
+  compare: CoordinatorElection['compare'] = () => this.#election.compare();
 
   /** Calls back once this process has registered, which it cannot while another live node has the same id. */
   whenJoined(callback: () => void): void {
@@ -78,7 +78,7 @@ export class ClusterMember implements CoordinatorCalls {
   /**
    * Joins the cluster until `close`. Resolves after the first attempt, and retries in the background if that failed.
    */
-  start(self: OwnDescription): Promise<void> {
+  start(self: LocalNodeDescription): Promise<void> {
     return new Promise((resolve) => {
       this.#running = this.#run(self, resolve);
     });
@@ -106,13 +106,13 @@ export class ClusterMember implements CoordinatorCalls {
     await this.#running;
     const { nodes, nodeId, isAlone, onTrouble } = this.#deps;
     if (!this.#hasJoined || isAlone) return;
-    await this.#stewardship.resign().catch(onTrouble);
+    await this.#election.resign().catch(onTrouble);
     await nodes.setOnline(nodeId, false).catch(onTrouble);
   }
 
   /** Lists all nodes. If the coordinator is unreachable, uses its last reports. */
   async known(): Promise<readonly KnownNode[]> {
-    const reports = await this.#askForReports();
+    const reports = await this.#cachedReports();
     return this.#deps.nodes.list().map((node) => {
       const { isSuspect = false, heartbeat } = reports.get(node.nodeId) ?? {};
       return { ...node, heartbeat, state: isSuspect && node.state === 'online' ? 'suspect' : node.state };
@@ -124,7 +124,7 @@ export class ClusterMember implements CoordinatorCalls {
     const { nodeId, url } = node;
     const before = this.#deps.nodes.find(nodeId);
     if (before?.isOnline && before.url !== url) {
-      const report = (await this.#askForReports()).get(nodeId);
+      const report = (await this.#cachedReports()).get(nodeId);
       if (report?.heartbeat !== undefined && !report.isSuspect) {
         const subject = { kind: 'node', id: nodeId } as const;
         const message = `node id ${JSON.stringify(nodeId)} is in use at ${before.url}: start the node at ${url} with another --node-id`;
@@ -134,71 +134,71 @@ export class ClusterMember implements CoordinatorCalls {
     await this.#deps.nodes.register(node);
   }
 
-  async heartbeat(turn: number, nodeId: string, stats: NodeStats): Promise<number> {
-    const heartbeats = this.#heardAs(turn);
+  async heartbeat(term: number, nodeId: string, stats: NodeStats): Promise<number> {
+    const heartbeats = this.#heartbeatsOf(term);
     const node = this.#deps.nodes.find(nodeId);
     if (node === undefined) throw noNode(nodeId);
-    heartbeats.hear(nodeId, stats);
+    heartbeats.record(nodeId, stats);
     if (!node.isOnline) await this.#deps.nodes.setOnline(nodeId, true, [this.compare()]);
     return heartbeats.intervalMilliseconds;
   }
 
-  async reports(turn: number): Promise<readonly NodeReport[]> {
-    const heartbeats = this.#heardAs(turn);
+  async reports(term: number): Promise<readonly NodeReport[]> {
+    const heartbeats = this.#heartbeatsOf(term);
     return this.#deps.nodes.list().flatMap(({ nodeId }) => heartbeats.report(nodeId) ?? []);
   }
 
   /** Sends a heartbeat to the current coordinator. Fails with `unavailable` if there is none. */
   async notifyCoordinator(nodeId: string, stats: NodeStats): Promise<number> {
-    const { turn, calls } = this.#steward();
-    return calls.heartbeat(turn, nodeId, stats);
+    const { term, calls } = this.#coordinator();
+    return calls.heartbeat(term, nodeId, stats);
   }
 
-  #steward(): { readonly turn: number; readonly calls: CoordinatorCalls } {
+  #coordinator(): { readonly term: number; readonly calls: CoordinatorCalls } {
     const { nodes, callOf } = this.#deps;
-    if (this.turn !== undefined) return { turn: this.turn, calls: this };
-    const { nodeId = '', turn = 0 } = this.#stewardship.steward ?? {};
+    if (this.turn !== undefined) return { term: this.turn, calls: this };
+    const { nodeId = '', term = 0 } = this.#election.coordinator ?? {};
     const node = nodeId === this.#deps.nodeId ? undefined : nodes.find(nodeId);
     if (node === undefined) throw new CairnError('unavailable', 'the cluster has no coordinator at present');
-    return { turn, calls: callOf(node.url) };
+    return { term, calls: callOf(node.url) };
   }
 
-  #heardAs(turn: number): Heartbeats {
-    if (this.turn !== turn) throw new CairnError('unavailable', 'this node is no longer the coordinator');
-    if (this.#heard?.turn !== turn) {
-      const known = this.#hasStoodBackFor(turn) ? this.#heard?.heartbeats : undefined;
-      this.#heard = { turn, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
+  #heartbeatsOf(term: number): Heartbeats {
+    if (this.turn !== term) throw new CairnError('unavailable', 'this node is no longer the coordinator');
+    if (this.#received?.term !== term) {
+      const known = this.#hasResignedBefore(term) ? this.#received?.heartbeats : undefined;
+      this.#received = { term, heartbeats: known ?? new Heartbeats(this.#deps.clock) };
     }
-    return this.#heard.heartbeats;
+    return this.#received.heartbeats;
   }
 
   /** Whether this node resigned the previous term and no other node took over. */
-  #hasStoodBackFor(turn: number): boolean {
-    return this.#stoodBack?.turn === turn - 1;
+  #hasResignedBefore(term: number): boolean {
+    return this.#resigned?.term === term - 1;
   }
 
   /** Caches the reports for `nodeReportsMilliseconds`. Never rejects: on failure it returns the previous reports. */
-  async #askForReports(): Promise<ReadonlyMap<string, NodeReport>> {
+  async #cachedReports(): Promise<ReadonlyMap<string, NodeReport>> {
     const now = this.#deps.clock.monotonic();
-    const isFresh = this.#question && now - this.#question.askedAt < limits.nodeReportsMilliseconds;
-    if (!isFresh) this.#question = { askedAt: now, isAnswered: this.#ask().catch(() => {}) };
-    await this.#question?.isAnswered;
+    const isFresh = this.#reportsRequest && now - this.#reportsRequest.sentAt < limits.nodeReportsMilliseconds;
+    if (!isFresh) this.#reportsRequest = { sentAt: now, settled: this.#fetchReports().catch(() => {}) };
+    await this.#reportsRequest?.settled;
     return this.#reports;
   }
 
-  async #ask(): Promise<void> {
-    const { turn, calls } = this.#steward();
-    this.#reports = new Map((await calls.reports(turn)).map((report) => [report.nodeId, report]));
+  async #fetchReports(): Promise<void> {
+    const { term, calls } = this.#coordinator();
+    this.#reports = new Map((await calls.reports(term)).map((report) => [report.nodeId, report]));
   }
 
   /** Never rejects. */
-  async #run(self: OwnDescription, onAttempt: () => void): Promise<void> {
+  async #run(self: LocalNodeDescription, onAttempt: () => void): Promise<void> {
     const { clock, onTrouble } = this.#deps;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       let pause: number = limits.heartbeatMilliseconds;
       try {
-        pause = await this.#beat(self);
+        pause = await this.#sendHeartbeat(self);
         if (this.#trouble !== undefined) onTrouble(undefined);
         this.#trouble = undefined;
       } catch (error) {
@@ -211,7 +211,7 @@ export class ClusterMember implements CoordinatorCalls {
   }
 
   /** Sends one heartbeat, and returns the delay until the next. */
-  async #beat(self: OwnDescription): Promise<number> {
+  async #sendHeartbeat(self: LocalNodeDescription): Promise<number> {
     const { nodes, nodeId, stats: measure } = this.#deps;
     const stats = await measure();
     const registered = nodes.find(nodeId);
@@ -223,24 +223,24 @@ export class ClusterMember implements CoordinatorCalls {
     }
     if (!this.#hasJoined && !this.#stopping.signal.aborted) this.#onJoined();
     this.#hasJoined = true;
-    if (!this.#standsBack()) await this.#stewardship.look();
+    if (!this.#isYielding()) await this.#election.tick();
     const pause = await this.notifyCoordinator(nodeId, stats);
-    if (this.turn !== undefined) await this.#judge(this.turn);
+    if (this.turn !== undefined) await this.#detectFailures(this.turn);
     return pause;
   }
 
   /** Whether this node has just resigned, and is giving the other nodes time to take over. */
-  #standsBack(): boolean {
-    const since = this.#stoodBack?.at ?? Number.NEGATIVE_INFINITY;
+  #isYielding(): boolean {
+    const since = this.#resigned?.at ?? Number.NEGATIVE_INFINITY;
     return this.#deps.clock.monotonic() - since < limits.coordinatorSilenceMillisecondsMax;
   }
 
   /** Runs the failure detector, and records offline nodes and changed capacities in the metadata. */
-  async #judge(turn: number): Promise<void> {
+  async #detectFailures(term: number): Promise<void> {
     const { nodes } = this.#deps;
-    const heartbeats = this.#heardAs(turn);
+    const heartbeats = this.#heartbeatsOf(term);
     heartbeats.expect(nodes.list().map(({ nodeId }) => nodeId));
-    await this.#refuseWhenDeaf(turn, heartbeats);
+    await this.#resignIfIsolated(term, heartbeats);
     for (const { nodeId, isOnline, capacityBytes } of nodes.list()) {
       if (!isOnline) continue;
       if (heartbeats.isSilent(nodeId)) {
@@ -248,8 +248,8 @@ export class ClusterMember implements CoordinatorCalls {
         continue;
       }
       const capacity = heartbeats.report(nodeId)?.heartbeat?.stats.capacityBytes ?? capacityBytes;
-      const isOther = Math.abs(capacity - capacityBytes) > (limits.capacityChangePercentMin * capacityBytes) / 100;
-      if (isOther) await nodes.setCapacity(nodeId, capacity, [this.compare()]);
+      const hasChanged = Math.abs(capacity - capacityBytes) > (limits.capacityChangePercentMin * capacityBytes) / 100;
+      if (hasChanged) await nodes.setCapacity(nodeId, capacity, [this.compare()]);
     }
   }
 
@@ -257,16 +257,16 @@ export class ClusterMember implements CoordinatorCalls {
    * If no peer sends heartbeats, this node is probably the unreachable one, so it resigns. It declares its peers
    * offline only if it is elected again in the very next term.
    */
-  async #refuseWhenDeaf(turn: number, heartbeats: Heartbeats): Promise<void> {
+  async #resignIfIsolated(term: number, heartbeats: Heartbeats): Promise<void> {
     const { nodes, nodeId, clock } = this.#deps;
     const others = nodes.list().filter((node) => node.isOnline && node.nodeId !== nodeId);
     const isHeard = (node: ClusterNode) =>
       heartbeats.report(node.nodeId)?.heartbeat !== undefined && !heartbeats.isSilent(node.nodeId);
-    if (others.some(isHeard)) this.#stoodBack = undefined;
+    if (others.some(isHeard)) this.#resigned = undefined;
     const areSilent = others.length > 0 && others.every((node) => heartbeats.isSilent(node.nodeId));
-    if (!areSilent || this.#hasStoodBackFor(turn)) return;
-    this.#stoodBack = { turn, at: clock.monotonic() };
-    await this.#stewardship.resign();
+    if (!areSilent || this.#hasResignedBefore(term)) return;
+    this.#resigned = { term, at: clock.monotonic() };
+    await this.#election.resign();
     const { url } = nodes.find(nodeId)!;
     throw new CairnError(
       'unavailable',

@@ -6,6 +6,6 @@ import type { NodeReport, NodeStats } from './heartbeats.js';
 /** A call fails with `unavailable` unless the callee is the coordinator of the given term. */
 export interface CoordinatorCalls {
   /** Returns the number of milliseconds until the next heartbeat is due. */
-  heartbeat(turn: number, nodeId: string, stats: NodeStats): Promise<number>;
-  reports(turn: number): Promise<readonly NodeReport[]>;
+  heartbeat(term: number, nodeId: string, stats: NodeStats): Promise<number>;
+  reports(term: number): Promise<readonly NodeReport[]>;
 }

@@ -14,7 +14,7 @@ import { textKey, unchanged } from '../meta/keys.js';
 import type { Compare, KvStore } from '../meta/kv.js';
 import { nodesPrefix } from './node-rows.js';
 
-export interface StewardshipDeps {
+export interface CoordinatorElectionDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get' | 'isCurrent'>;
@@ -24,38 +24,38 @@ export interface StewardshipDeps {
   readonly isAlone: boolean;
 }
 
-export interface Steward {
+export interface Coordinator {
   /** Empty after the coordinator has resigned. */
   readonly nodeId: string;
   /** Incremented by each election. */
-  readonly turn: number;
+  readonly term: number;
 }
 
-export const stewardKey = 'cluster/steward';
-const key = textKey(stewardKey);
+export const coordinatorKey = 'cluster/steward';
+const key = textKey(coordinatorKey);
 
-export class Stewardship {
-  readonly #deps: StewardshipDeps;
+export class CoordinatorElection {
+  readonly #deps: CoordinatorElectionDeps;
   /** The row that this node wrote, while it is the coordinator. */
-  #held: { readonly turn: number; readonly value: Uint8Array; readonly renewedAt: number } | undefined;
+  #held: { readonly term: number; readonly value: Uint8Array; readonly renewedAt: number } | undefined;
   /** The latest revision of the row, and when this node first saw it. */
   #seen: { readonly revision: number; readonly at: number } | undefined;
 
-  constructor(deps: StewardshipDeps) {
+  constructor(deps: CoordinatorElectionDeps) {
     this.#deps = deps;
   }
 
   /** The coordinator according to the metadata; undefined before the first election. */
-  get steward(): Steward | undefined {
-    const row = this.#deps.rows.get(stewardKey);
-    return row && decodeSteward(row.value);
+  get coordinator(): Coordinator | undefined {
+    const row = this.#deps.rows.get(coordinatorKey);
+    return row && decodeCoordinator(row.value);
   }
 
   /** Undefined unless this node is the coordinator. */
-  get turn(): number | undefined {
+  get term(): number | undefined {
     const held = this.#held;
     const isFresh = held && this.#deps.clock.monotonic() - held.renewedAt < limits.coordinatorSilenceMillisecondsMax;
-    return isFresh ? held.turn : undefined;
+    return isFresh ? held.term : undefined;
   }
 
   /** A condition that holds until another node takes over. Throws `unavailable` unless this node is the coordinator. */
@@ -65,14 +65,14 @@ export class Stewardship {
   }
 
   /** Renews the row, or takes over if it has expired. Call this with every heartbeat, and never concurrently. */
-  async look(): Promise<void> {
+  async tick(): Promise<void> {
     const { kv, rows, clock, nodeId, isAlone } = this.#deps;
     const now = clock.monotonic();
     if (this.#held !== undefined) {
-      const { turn, value } = this.#held;
+      const { term, value } = this.#held;
       const renewal = { compares: [this.compare()], success: [{ kind: 'put', key, value }] } as const;
       const succeeded = isAlone || (await kv.txn(renewal)).succeeded;
-      this.#held = succeeded ? { turn, value, renewedAt: now } : undefined;
+      this.#held = succeeded ? { term, value, renewedAt: now } : undefined;
       return;
     }
     if (!rows.isCurrent) {
@@ -80,35 +80,35 @@ export class Stewardship {
       this.#seen = undefined;
       return;
     }
-    const row = rows.get(stewardKey);
+    const row = rows.get(coordinatorKey);
     const revision = row?.revision ?? 0;
     if (this.#seen?.revision !== revision) this.#seen = { revision, at: now };
-    const last = row && decodeSteward(row.value);
+    const last = row && decodeCoordinator(row.value);
     // A coordinator with this node's id is this node before its restart.
     const isRegistered = last !== undefined && rows.get(nodesPrefix + last.nodeId) !== undefined;
     const isVacant = isAlone || !isRegistered || last.nodeId === nodeId;
     if (!isVacant && now - this.#seen.at < limits.coordinatorSilenceMillisecondsMax) return;
-    const turn = (last?.turn ?? 0) + 1;
-    const value = encodeSteward({ nodeId, turn });
+    const term = (last?.term ?? 0) + 1;
+    const value = encodeCoordinator({ nodeId, term });
     const { succeeded } = await kv.txn({ compares: [unchanged(key, row)], success: [{ kind: 'put', key, value }] });
-    if (succeeded) this.#held = { turn, value, renewedAt: now };
+    if (succeeded) this.#held = { term, value, renewedAt: now };
   }
 
   /** Lets another node take over immediately. */
   async resign(): Promise<void> {
     if (this.#held === undefined) return;
-    const value = encodeSteward({ nodeId: '', turn: this.#held.turn });
+    const value = encodeCoordinator({ nodeId: '', term: this.#held.term });
     const compares = [this.compare()];
     this.#held = undefined;
     await this.#deps.kv.txn({ compares, success: [{ kind: 'put', key, value }] });
   }
 }
 
-function encodeSteward({ nodeId, turn }: Steward): Uint8Array {
-  return encodeJsonRow({ version: 1, node: nodeId, turn });
+function encodeCoordinator({ nodeId, term }: Coordinator): Uint8Array {
+  return encodeJsonRow({ version: 1, node: nodeId, turn: term });
 }
 
-function decodeSteward(value: Uint8Array): Steward {
+function decodeCoordinator(value: Uint8Array): Coordinator {
   const { node, turn } = decodeJsonRow(value) as { readonly node: string; readonly turn: number };
-  return { nodeId: node, turn };
+  return { nodeId: node, term: turn };
 }

@@ -2,7 +2,7 @@
 
 import { absent, prefixRange, textKey } from '../meta/keys.js';
 import type { KvStore } from '../meta/kv.js';
-import { stewardKey } from './coordinator-election.js';
+import { coordinatorKey } from './coordinator-election.js';
 import { nodesPrefix } from './node-rows.js';
 import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 
@@ -10,7 +10,7 @@ import { encodeSettings, newClusterSettings, settingsKey } from './settings.js';
 export async function becomeFirstOfMany(kv: KvStore): Promise<void> {
   // The server may join under a new node id, and the cluster would then wait for the old one as for an offline node.
   // The server registers again when it starts.
-  const forget = [prefixRange(textKey(nodesPrefix)), { start: textKey(stewardKey) }].map(
+  const forget = [prefixRange(textKey(nodesPrefix)), { start: textKey(coordinatorKey) }].map(
     (range) => ({ kind: 'delete', range }) as const,
   );
   const key = textKey(settingsKey);

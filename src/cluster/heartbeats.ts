@@ -30,7 +30,7 @@ export interface NodeReport {
   readonly heartbeat: Heartbeat | undefined;
 }
 
-interface Heard {
+interface LatestHeartbeat {
   /** By the monotonic clock. */
   readonly at: number;
   readonly heartbeat: Heartbeat | undefined;
@@ -38,7 +38,7 @@ interface Heard {
 
 export class Heartbeats {
   readonly #clock: Pick<Clock, 'now' | 'monotonic'>;
-  #heard = new Map<string, Heard>();
+  #latest = new Map<string, LatestHeartbeat>();
   #expectedAt: number;
 
   constructor(clock: Pick<Clock, 'now' | 'monotonic'>) {
@@ -48,7 +48,7 @@ export class Heartbeats {
 
   /** The heartbeat interval, which grows with the number of nodes. */
   get intervalMilliseconds(): number {
-    return Math.max(limits.heartbeatMilliseconds, this.#heard.size * limits.heartbeatMillisecondsPerNode);
+    return Math.max(limits.heartbeatMilliseconds, this.#latest.size * limits.heartbeatMillisecondsPerNode);
   }
 
   /** Sets the monitored nodes; call this once per interval. A new node counts as having just sent a heartbeat. */
@@ -58,17 +58,17 @@ export class Heartbeats {
     const pause = now - this.#expectedAt;
     const missed = pause > 2 * this.intervalMilliseconds ? pause : 0;
     const fresh = { at: now, heartbeat: undefined };
-    this.#heard = new Map(
+    this.#latest = new Map(
       nodeIds.map((nodeId) => {
-        const heard = this.#heard.get(nodeId);
-        return [nodeId, heard === undefined ? fresh : { ...heard, at: Math.min(now, heard.at + missed) }];
+        const latest = this.#latest.get(nodeId);
+        return [nodeId, latest === undefined ? fresh : { ...latest, at: Math.min(now, latest.at + missed) }];
       }),
     );
     this.#expectedAt = now;
   }
 
-  hear(nodeId: string, stats: NodeStats): void {
-    this.#heard.set(nodeId, { at: this.#clock.monotonic(), heartbeat: { time: this.#clock.now(), stats } });
+  record(nodeId: string, stats: NodeStats): void {
+    this.#latest.set(nodeId, { at: this.#clock.monotonic(), heartbeat: { time: this.#clock.now(), stats } });
   }
 
   isSilent(nodeId: string): boolean {
@@ -76,14 +76,14 @@ export class Heartbeats {
   }
 
   report(nodeId: string): NodeReport | undefined {
-    const heard = this.#heard.get(nodeId);
-    if (heard === undefined) return undefined;
+    const latest = this.#latest.get(nodeId);
+    if (latest === undefined) return undefined;
     const isSuspect = this.#missed(nodeId) >= limits.suspectHeartbeatsCount;
-    return { nodeId, isSuspect, heartbeat: heard.heartbeat };
+    return { nodeId, isSuspect, heartbeat: latest.heartbeat };
   }
 
   #missed(nodeId: string): number {
-    const heard = this.#heard.get(nodeId);
-    return heard === undefined ? 0 : (this.#clock.monotonic() - heard.at) / this.intervalMilliseconds;
+    const latest = this.#latest.get(nodeId);
+    return latest === undefined ? 0 : (this.#clock.monotonic() - latest.at) / this.intervalMilliseconds;
   }
 }

@@ -46,8 +46,8 @@ export class MemberCluster implements Cluster {
 
   async info(): Promise<ClusterInfo> {
     const { clusterId, nodeId, member, stats, chunkCount } = this.#deps;
-    const [known, own] = await Promise.all([member.known(), stats()]);
-    const nodes = known.map((node) => nodeInfo(node, node.nodeId === nodeId ? own : node.heartbeat?.stats));
+    const [known, localStats] = await Promise.all([member.known(), stats()]);
+    const nodes = known.map((node) => nodeInfo(node, node.nodeId === nodeId ? localStats : node.heartbeat?.stats));
     const [alone] = nodes;
     return {
       clusterId,

@@ -70,7 +70,7 @@ export class Recovery {
     };
     await this.#deps.onStart?.(task);
     this.#tasks.set(task.taskId, task);
-    this.#forgetOld();
+    this.#pruneCompleted();
     this.#running ??= this.#run();
     return { ...task };
   }
@@ -91,7 +91,7 @@ export class Recovery {
     return [...this.#tasks.values()].filter(({ state }) => state === 'waiting');
   }
 
-  #forgetOld(): void {
+  #pruneCompleted(): void {
     for (const [taskId, { state }] of this.#tasks) {
       if (this.#tasks.size <= limits.recoveryTasksCountMax) return;
       if (state === 'completed') this.#tasks.delete(taskId);

@@ -100,14 +100,14 @@ export class Tasks {
     while (this.#changed.size > 0) {
       const tasks = [...this.#changed.values()].slice(0, limits.tasksPerTxnCountMax);
       for (const { taskId } of tasks) this.#changed.delete(taskId);
-      await kv.txn({ success: [...tasks.map(put), ...this.#forgotten(tasks)] }).catch(onFailed);
+      await kv.txn({ success: [...tasks.map(put), ...this.#pruned(tasks)] }).catch(onFailed);
       await sleep(clock, limits.progressReportMilliseconds, this.#stopping.signal);
     }
     this.#writing = undefined;
   }
 
   /** Returns operations that delete the oldest completed tasks beyond the limit. */
-  #forgotten(written: readonly ClusterTask[]): Operation[] {
+  #pruned(written: readonly ClusterTask[]): Operation[] {
     const rows = [...this.#deps.rows.under(tasksPrefix)];
     const ended = rows
       .map(({ key, value }) => ({ key, task: decodeTask(value) }))

@@ -52,22 +52,22 @@ export interface CollectOptions {
   readonly onProgress?: ((collected: Collected) => void) | undefined;
 }
 
-type Resting = NonNullable<SweepOptions['rest']>;
+type Pause = NonNullable<SweepOptions['rest']>;
 
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
 export class Collector {
   readonly #deps: CollectorDeps;
   /** Released referrers whose blobs have not been checked yet. */
-  #ended: Referrer[] = [];
+  #released: Referrer[] = [];
   /** Set when incremental runs cannot cover the garbage, for example because `#released` overflowed. */
-  #isAllDue = false;
-  readonly #turns = new Semaphore(1);
+  #isFullScanDue = false;
+  readonly #lock = new Semaphore(1);
   /** The number of `collectAll` calls that are waiting or running. */
   #callersCount = 0;
   readonly #failures: CollectionFailures;
-  #cancelSoon: (() => void) | undefined;
-  #cancelAll = () => {};
+  #cancelRun: (() => void) | undefined;
+  #cancelFullScan = () => {};
   #isClosed = false;
 
   constructor(deps: CollectorDeps) {
@@ -77,38 +77,38 @@ export class Collector {
 
   /** The error with which background runs keep failing. Any successful run clears it. */
   get lastingFailure(): Error | undefined {
-    return this.#failures.lasting;
+    return this.#failures.persistent;
   }
 
   /** Starts the periodic full scans. */
   start(): void {
-    this.#collectAllAfter(limits.firstCollectionMilliseconds);
+    this.#scheduleFullScan(limits.firstCollectionMilliseconds);
   }
 
-  #collectAllAfter(milliseconds: number): void {
-    this.#cancelAll = this.#deps.clock.after(milliseconds, () => {
-      const looking = this.#deps.scansAll()
-        ? this.#inBackground(() => this.#lookAtAll(limits.backgroundRestMillisecondsMax))
+  #scheduleFullScan(milliseconds: number): void {
+    this.#cancelFullScan = this.#deps.clock.after(milliseconds, () => {
+      const scanning = this.#deps.scansAll()
+        ? this.#inBackground(() => this.#fullScan(limits.backgroundRestMillisecondsMax))
         : Promise.resolve();
-      void looking.then(() => {
-        if (!this.#isClosed) this.#collectAllAfter(limits.collectionMilliseconds);
+      void scanning.then(() => {
+        if (!this.#isClosed) this.#scheduleFullScan(limits.collectionMilliseconds);
       });
     });
   }
 
   /** Schedules an incremental run over the blobs that the referrer used to reference. */
-  release(need: Referrer): void {
+  release(referrer: Referrer): void {
     if (this.#isClosed) return;
-    if (this.#ended.length < limits.releasedRootsCountMax) this.#ended.push(need);
-    else this.#isAllDue = true;
-    this.#lookSoon(limits.collectionDelayMilliseconds);
+    if (this.#released.length < limits.releasedRootsCountMax) this.#released.push(referrer);
+    else this.#isFullScanDue = true;
+    this.#scheduleRun(limits.collectionDelayMilliseconds);
   }
 
-  #lookSoon(milliseconds: number): void {
+  #scheduleRun(milliseconds: number): void {
     if (this.#isClosed) return;
-    this.#cancelSoon ??= this.#deps.clock.after(milliseconds, () => {
-      this.#cancelSoon = undefined;
-      void this.#inBackground(() => this.#lookAtEnded());
+    this.#cancelRun ??= this.#deps.clock.after(milliseconds, () => {
+      this.#cancelRun = undefined;
+      void this.#inBackground(() => this.#collectDue());
     });
   }
 
@@ -116,9 +116,9 @@ export class Collector {
   async collectAll({ trustMetadata, signal, onProgress }: CollectOptions = {}): Promise<Collected> {
     this.#callersCount++;
     try {
-      return await this.#turns.run(async () => {
+      return await this.#lock.run(async () => {
         if (trustMetadata) await this.#deps.witness.trust();
-        const collected = await this.#lookAtAll(undefined, signal, onProgress);
+        const collected = await this.#fullScan(undefined, signal, onProgress);
         this.#failures.clear();
         return collected;
       });
@@ -130,14 +130,14 @@ export class Collector {
   /** Waits for the step in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#cancelSoon?.();
-    this.#cancelAll();
-    await this.#turns.settled();
+    this.#cancelRun?.();
+    this.#cancelFullScan();
+    await this.#lock.settled();
   }
 
   async #inBackground(work: () => Promise<Collected>): Promise<void> {
     try {
-      await this.#turns.run(work);
+      await this.#lock.run(work);
       this.#failures.clear();
     } catch (error) {
       if (this.#isClosed) return;
@@ -145,100 +145,100 @@ export class Collector {
       if (this.#deps.isSuspended()) return this.#failures.clear();
       this.#failures.add(error as Error);
       // The failed work is still due, so a successful retry proves that the cause is gone.
-      this.#lookSoon(limits.collectionRetryMilliseconds);
+      this.#scheduleRun(limits.collectionRetryMilliseconds);
     }
   }
 
-  async #lookAtEnded(): Promise<Collected> {
-    if (!this.#isAllDue) {
-      const rest = this.#resting(limits.collectionRestMillisecondsMax);
+  async #collectDue(): Promise<Collected> {
+    if (!this.#isFullScanDue) {
+      const rest = this.#pauser(limits.collectionRestMillisecondsMax);
       await this.#deps.witness.check(() => rest(false));
-      this.#report(await this.#collectEnded(false));
+      this.#report(await this.#collectReleased(false));
     }
-    return this.#isAllDue ? this.#lookAtAll(limits.collectionRestMillisecondsMax) : nothing;
+    return this.#isFullScanDue ? this.#fullScan(limits.collectionRestMillisecondsMax) : nothing;
   }
 
-  async #collectEnded(isLookingAtAll: boolean, signal?: AbortSignal): Promise<Collected> {
-    const rest = this.#resting(limits.collectionRestMillisecondsMax, signal);
-    const ended = this.#ended;
-    this.#ended = [];
+  async #collectReleased(isFullScan: boolean, signal?: AbortSignal): Promise<Collected> {
+    const rest = this.#pauser(limits.collectionRestMillisecondsMax, signal);
+    const released = this.#released;
+    this.#released = [];
     let collected = nothing;
     try {
-      for (let parts = new Map<string, BlobHash>(), next = 0; next < ended.length; parts = new Map()) {
+      for (let candidates = new Map<string, BlobHash>(), next = 0; next < released.length; candidates = new Map()) {
         const marks = new PassedMarks((hash) => {
-          if (parts.size < limits.gcCandidatesCountMax) parts.set(hashKey(hash), hash);
-          else this.#isAllDue = true;
+          if (candidates.size < limits.gcCandidatesCountMax) candidates.set(hashKey(hash), hash);
+          else this.#isFullScanDue = true;
         });
-        while (next < ended.length && parts.size < limits.gcBatchCountMax) {
-          const isWhole = await ended[next++]!.mark(marks);
+        while (next < released.length && candidates.size < limits.gcBatchCountMax) {
+          const isWhole = await released[next++]!.mark(marks);
           // Only a full scan finds the blobs below a missing tree node. If the running scan has just deleted that node,
           // it may already have passed those blobs, so another scan is due.
-          if (!isWhole) this.#isAllDue ||= isLookingAtAll;
+          if (!isWhole) this.#isFullScanDue ||= isFullScan;
         }
-        collected = sum(collected, await this.#collect([...parts.values()], rest));
+        collected = sum(collected, await this.#collect([...candidates.values()], rest));
       }
       return collected;
     } catch (error) {
-      this.#ended = [...ended, ...this.#ended].slice(0, limits.releasedRootsCountMax);
+      this.#released = [...released, ...this.#released].slice(0, limits.releasedRootsCountMax);
       throw error;
     }
   }
 
-  async #lookAtAll(
+  async #fullScan(
     restMax: number | undefined,
     signal?: AbortSignal,
     onProgress?: (collected: Collected) => void,
   ): Promise<Collected> {
-    this.#isAllDue = false;
+    this.#isFullScanDue = false;
     // The full scan covers their blobs.
-    this.#ended = [];
+    this.#released = [];
     try {
-      return await this.#collectEverything(restMax, signal, onProgress);
+      return await this.#sweepAll(restMax, signal, onProgress);
     } catch (error) {
-      this.#isAllDue = true;
+      this.#isFullScanDue = true;
       throw error;
     }
   }
 
-  async #collectEverything(
+  async #sweepAll(
     restMax: number | undefined,
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
     const { store, witness, listCandidates = (options) => store.list(options) } = this.#deps;
-    const rest = this.#resting(restMax, signal);
+    const rest = this.#pauser(restMax, signal);
     await witness.check(() => rest(false));
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
       const limit = limits.gcBatchCountMax;
-      const parts = await listCandidates({ collectableOnly: true, after, limit });
-      collected = sum(collected, await this.#sweep(parts, rest));
+      const candidates = await listCandidates({ collectableOnly: true, after, limit });
+      collected = sum(collected, await this.#sweep(candidates, rest));
       // A full scan of a large store is slow, and must not delay freeing the space of fresh deletes.
-      if (this.#ended.length > 0) collected = sum(collected, await this.#collectEnded(true, signal));
+      if (this.#released.length > 0) collected = sum(collected, await this.#collectReleased(true, signal));
       onProgress(collected);
-      after = parts.at(-1)?.hash;
-      more = parts.length === limit;
+      after = candidates.at(-1)?.hash;
+      more = candidates.length === limit;
     }
     return this.#report(collected);
   }
 
-  async #collect(hashes: readonly BlobHash[], rest: Resting): Promise<Collected> {
+  async #collect(hashes: readonly BlobHash[], rest: Pause): Promise<Collected> {
     let collected = nothing;
     for (let at = 0; at < hashes.length; at += limits.gcBatchCountMax) {
       const step = hashes.slice(at, at + limits.gcBatchCountMax);
       const stats = await this.#deps.store.stat(step);
-      const parts = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
-      collected = sum(collected, await this.#sweep(parts, rest));
+      const candidates = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
+      collected = sum(collected, await this.#sweep(candidates, rest));
     }
     return collected;
   }
 
   /** Deletes the unreachable candidates. */
-  async #sweep(parts: readonly Pick<Digest, 'hash' | 'size'>[], rest: Resting): Promise<Collected> {
-    const hashes = parts.map(({ hash }) => hash);
+  async #sweep(candidates: readonly Pick<Digest, 'hash' | 'size'>[], rest: Pause): Promise<Collected> {
+    const hashes = candidates.map(({ hash }) => hash);
     const deleted = new Set((await this.#deps.retaining.sweep(hashes, { rest })).map(hashKey));
-    const bytes = parts.reduce((total, { hash, size }) => total + (deleted.has(hashKey(hash)) ? size : 0), 0);
+    const bytes = candidates.reduce((total, { hash, size }) => total + (deleted.has(hashKey(hash)) ? size : 0), 0);
     await rest(false);
     return { blobs: deleted.size, bytes };
   }
@@ -247,14 +247,14 @@ export class Collector {
    * Returns the function with which a run throttles itself, pausing for at most `restMax` milliseconds. It only yields
    * to the event loop if `restMax` is undefined or a caller is waiting, and throws if the run has to stop.
    */
-  #resting(restMax: number | undefined, signal?: AbortSignal): Resting {
-    const pace = new Throttle(this.#deps.clock, this.#deps.background);
+  #pauser(restMax: number | undefined, signal?: AbortSignal): Pause {
+    const throttle = new Throttle(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
       refuseWhenCanceled(signal);
       if (restMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
       // Shorter pauses while there are fresh deletes, so that their space is freed soon.
-      await pace.rest(this.#ended.length > 0 ? limits.collectionRestMillisecondsMax : restMax);
+      await throttle.rest(this.#released.length > 0 ? limits.collectionRestMillisecondsMax : restMax);
     };
   }
 
@@ -276,15 +276,15 @@ class CollectionFailures {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** The failures since the last success. `permanentSince` is undefined unless the last one has a permanent code. */
   #streak: { readonly last: Error; readonly since: number; readonly permanentSince: number | undefined } | undefined;
-  #lasting: Error | undefined;
+  #persistent: Error | undefined;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock;
   }
 
   /** The latest persistent failure. */
-  get lasting(): Error | undefined {
-    return this.#lasting;
+  get persistent(): Error | undefined {
+    return this.#persistent;
   }
 
   isRepeat(error: Error): boolean {
@@ -298,11 +298,11 @@ class CollectionFailures {
     const permanentSince = isPermanent ? (this.#streak?.permanentSince ?? now) : undefined;
     this.#streak = { last: error, since, permanentSince };
     const isConfirmed = now - (permanentSince ?? now) >= limits.collectionRetryMilliseconds;
-    if (isConfirmed || now - since >= limits.collectionOutageMilliseconds) this.#lasting = error;
+    if (isConfirmed || now - since >= limits.collectionOutageMilliseconds) this.#persistent = error;
   }
 
   clear(): void {
     this.#streak = undefined;
-    this.#lasting = undefined;
+    this.#persistent = undefined;
   }
 }

@@ -23,7 +23,7 @@ export interface DataKind {
   /** The rows that reference blobs. */
   roots?(deps: RootDeps): RootKind[];
   /** The blob that a key record references, if the record is of this kind. */
-  referenceIn?(note: Uint8Array): BlobHash | undefined;
+  referenceIn?(keyRecord: Uint8Array): BlobHash | undefined;
   /** The names of all items. */
   list(store: StoreView): AsyncIterable<string>;
   /**
@@ -95,9 +95,9 @@ export class DataKinds {
   }
 
   /** The blob that a key record protects from GC and unforced deletes. */
-  referenceIn(note: Uint8Array): BlobHash | undefined {
+  referenceIn(keyRecord: Uint8Array): BlobHash | undefined {
     for (const kind of this.all) {
-      const blob = kind.referenceIn?.(note);
+      const blob = kind.referenceIn?.(keyRecord);
       if (blob !== undefined) return blob;
     }
     return undefined;

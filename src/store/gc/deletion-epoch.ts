@@ -13,7 +13,7 @@ const key = textKey('retain/epoch');
 export type RootWriter = Pick<KvStore, 'txn'>;
 
 /** A root was not committed, because its blobs may have been deleted since they were checked. */
-export class EpochOver extends Error {}
+export class EpochChanged extends Error {}
 
 export class DeletionEpoch {
   readonly #kv: Pick<KvStore, 'get' | 'txn'>;
@@ -39,7 +39,7 @@ export class DeletionEpoch {
     this.#revision = revision;
   }
 
-  async begin(): Promise<void> {
+  async advance(): Promise<void> {
     const { revision } = await this.#kv.txn({ success: [{ kind: 'put', key, value: new Uint8Array(0) }] });
     this.#adopt(revision);
   }
@@ -53,7 +53,7 @@ export class DeletionEpoch {
         if (result.succeeded) return result;
         // A stale read only costs another attempt, since the compare decides.
         this.#adopt((await this.#kv.get(key))?.revision ?? 0);
-        if (this.#revision !== revision) throw new EpochOver();
+        if (this.#revision !== revision) throw new EpochChanged();
         return result;
       },
     };

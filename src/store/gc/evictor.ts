@@ -25,7 +25,7 @@ import type { RetainingStore } from './retaining-store.js';
  * Watermarks, as fractions of the size limit. Above `fullMark` writes are rejected: the remainder is reserved for
  * compaction, which copies records before it frees them.
  */
-const [fullPart, highPart, lowPart] = [0.94, 0.85, 0.75];
+const [fullMark, highWatermark, lowWatermark] = [0.94, 0.85, 0.75];
 
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
@@ -55,7 +55,7 @@ interface Stores {
   /** Called before each round. Returns blobs to retain although they are unreachable. Fails if eviction is unsafe. */
   protectedBlobs?(): Promise<ProtectedBlobs>;
   /** Evicts and returns the collectable blobs that only evictable data references. These predate the cache mode. */
-  evictCollectable?(parts: readonly BlobHash[]): Promise<readonly BlobHash[]>;
+  evictCollectable?(collectableBlobs: readonly BlobHash[]): Promise<readonly BlobHash[]>;
   /** Describes what fills the cache other than leased blobs, and the remedy; undefined if nothing is known. */
   obstacle?(): string | undefined;
 }
@@ -69,10 +69,10 @@ export class Evictor implements Quota {
   /** Cached, because it is expensive to compute. */
   #deadBytes = 0;
   /** Reserved for writes in flight. */
-  #takenBytes = 0;
+  #reservedBytes = 0;
   #cursor: BlobHash | undefined;
   /** No round starts before this lease time, because the last round could not reach the low watermark. */
-  #hopelessUntil = 0;
+  #pausedUntil = 0;
   /** Why the last round failed; undefined if it did not. */
   #failure: Error | undefined;
   /** The size of the last rejected blob; 0 once a blob is accepted. */
@@ -89,15 +89,15 @@ export class Evictor implements Quota {
   /** Until this is called, stored blobs do not count against the limit and are not evicted. */
   start(stores: Stores): void {
     this.#stores = stores;
-    this.#look();
+    this.#poll();
   }
 
-  #look(): void {
+  #poll(): void {
     const { leases, clock } = this.#deps;
     if (this.isCrowded) void this.#makeSpace();
     this.#cancel = clock.after(limits.evictionCheckMilliseconds, () => {
       leases.passSecond();
-      this.#look();
+      this.#poll();
     });
   }
 
@@ -120,7 +120,7 @@ export class Evictor implements Quota {
     if (this.#stores === undefined) return false;
     const { store } = this.#stores;
     this.#deadBytes = store.deadBytes();
-    return store.liveBytes + this.#deadBytes > highPart * this.bytesMax;
+    return store.liveBytes + this.#deadBytes > highWatermark * this.bytesMax;
   }
 
   /** Undefined while eviction keeps up. `isFull` means that the last rejected blob would still be rejected. */
@@ -134,20 +134,20 @@ export class Evictor implements Quota {
 
   take(bytes: number): void {
     const hasSpace = this.#hasSpace(bytes);
-    this.#refusedBytes = hasSpace || bytes > fullPart * this.bytesMax ? 0 : bytes;
+    this.#refusedBytes = hasSpace || bytes > fullMark * this.bytesMax ? 0 : bytes;
     if (!hasSpace) throw this.#refusal(bytes);
-    this.#takenBytes += bytes;
+    this.#reservedBytes += bytes;
   }
 
   settle(bytes: number): void {
-    this.#takenBytes -= bytes;
+    this.#reservedBytes -= bytes;
   }
 
   #refusal(bytes: number): CairnError {
-    if (bytes > fullPart * this.bytesMax) {
+    if (bytes > fullMark * this.bytesMax) {
       return new CairnError('too_large', `a blob of ${bytes} bytes exceeds the size of this cache`);
     }
-    const seconds = Math.max(1, this.#hopelessUntil - this.#deps.leases.now);
+    const seconds = Math.max(1, this.#pausedUntil - this.#deps.leases.now);
     const message = `the cache is full of leased blobs: try again in ${seconds} s`;
     const obstacle = this.#stores?.obstacle?.();
     return new CairnError('no_space', obstacle === undefined ? message : `${message}; ${obstacle}`);
@@ -155,11 +155,11 @@ export class Evictor implements Quota {
 
   #hasSpace(bytes: number): boolean {
     const storedBytes = this.#stores === undefined ? 0 : this.#stores.store.liveBytes + this.#deadBytes;
-    return storedBytes + this.#takenBytes + bytes <= fullPart * this.bytesMax;
+    return storedBytes + this.#reservedBytes + bytes <= fullMark * this.bytesMax;
   }
 
   #makeSpace(): Promise<void> {
-    if (this.#isClosed || this.#deps.leases.now < this.#hopelessUntil) return Promise.resolve();
+    if (this.#isClosed || this.#deps.leases.now < this.#pausedUntil) return Promise.resolve();
     this.#round ??= this.#evict(this.#stores!)
       .then(
         () => {
@@ -180,24 +180,24 @@ export class Evictor implements Quota {
     const { store } = stores;
     const { leases, onEvicted } = this.#deps;
     if (!this.#isLow(store)) {
-      const kept = await stores.protectedBlobs?.();
-      const first = await this.#evictUntil(stores, kept, await this.#estimateEnd(store));
+      const retained = await stores.protectedBlobs?.();
+      const first = await this.#evictUntil(stores, retained, await this.#estimateCutoff(store));
       // The estimated cutoff may have been too early.
-      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, kept, leases.now);
+      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, retained, leases.now);
       const evicted = { blobs: first.blobs + rest.blobs, bytes: first.bytes + rest.bytes };
       if (evicted.blobs > 0) onEvicted(evicted);
-      if (!this.#isLow(store)) this.#hopelessUntil = leases.now + limits.evictionPauseSeconds;
+      if (!this.#isLow(store)) this.#pausedUntil = leases.now + limits.evictionPauseSeconds;
     }
     await store.compact();
     this.#deadBytes = store.deadBytes();
   }
 
   #isLow({ liveBytes }: EvictedStore): boolean {
-    return this.#isClosed || liveBytes <= lowPart * this.bytesMax;
+    return this.#isClosed || liveBytes <= lowWatermark * this.bytesMax;
   }
 
   /** Estimates the lease expiry up to which blobs must be evicted to reach the low watermark. */
-  async #estimateEnd(store: EvictedStore): Promise<number> {
+  async #estimateCutoff(store: EvictedStore): Promise<number> {
     const { leases, random } = this.#deps;
     const sample: Digest[] = [];
     for (let i = 0; i < limits.evictionSamplesCount; i++) {
@@ -206,7 +206,7 @@ export class Evictor implements Quota {
     }
     const byEnd = sample.map(({ hash, size }) => ({ end: leases.endOf(hash), size })).sort((a, b) => a.end - b.end);
     const all = byEnd.reduce((sum, { size }) => sum + size, 0);
-    let left = all * (1 - (lowPart * this.bytesMax) / store.liveBytes);
+    let left = all * (1 - (lowWatermark * this.bytesMax) / store.liveBytes);
     const last = byEnd.find(({ size }) => {
       left -= size;
       return left <= 0;
@@ -217,38 +217,38 @@ export class Evictor implements Quota {
   /** Evicts blobs whose leases expired by `end`. Stops at the low watermark, or after one pass over the store. */
   async #evictUntil(
     { store, retaining, evictCollectable }: Stores,
-    kept: ProtectedBlobs | undefined,
+    retained: ProtectedBlobs | undefined,
     end: number,
   ): Promise<Collected> {
     const start = this.#cursor;
     let { blobs, bytes } = nothing;
-    let isSecondHalf = start === undefined;
+    let hasWrapped = start === undefined;
     for (;;) {
       const page = await store.list({ after: this.#cursor, limit: limits.gcBatchCountMax });
-      const old = page.filter(({ hash }) => this.#deps.leases.endOf(hash) <= end && !kept?.has(hash));
+      const old = page.filter(({ hash }) => this.#deps.leases.endOf(hash) <= end && !retained?.has(hash));
       const hashes = old.map(({ hash }) => hash);
       const cause = { unusedSeconds: this.#deps.leases.now - end };
       const gone = new Set(
-        (await retaining.sweep(hashes, { remove: (unneeded) => store.evict(unneeded), cause, evicts: true })).map(
+        (await retaining.sweep(hashes, { remove: (unreachable) => store.evict(unreachable), cause, evicts: true })).map(
           hashKey,
         ),
       );
       if (evictCollectable !== undefined && gone.size < old.length) {
         const isOld = new Set(hashes.map(hashKey));
-        const parts = await store.list({ after: this.#cursor, limit: page.length, collectableOnly: true });
-        const oldParts = parts.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
-        for (const hash of await evictCollectable(oldParts)) gone.add(hashKey(hash));
+        const collectableBlobs = await store.list({ after: this.#cursor, limit: page.length, collectableOnly: true });
+        const oldCollectable = collectableBlobs.map(({ hash }) => hash).filter((hash) => isOld.has(hashKey(hash)));
+        for (const hash of await evictCollectable(oldCollectable)) gone.add(hashKey(hash));
       }
       blobs += gone.size;
       for (const { hash, size } of old) if (gone.has(hashKey(hash))) bytes += size;
       this.#cursor = page.length < limits.gcBatchCountMax ? undefined : page.at(-1)!.hash;
-      const isAround = isSecondHalf && (this.#cursor === undefined || isBehind(this.#cursor, start));
-      if (isAround || this.#isLow(store)) return { blobs, bytes };
-      if (this.#cursor === undefined) isSecondHalf = true;
+      const isFullPass = hasWrapped && (this.#cursor === undefined || isAtOrAfter(this.#cursor, start));
+      if (isFullPass || this.#isLow(store)) return { blobs, bytes };
+      if (this.#cursor === undefined) hasWrapped = true;
     }
   }
 }
 
-function isBehind(cursor: BlobHash, start: BlobHash | undefined): boolean {
+function isAtOrAfter(cursor: BlobHash, start: BlobHash | undefined): boolean {
   return start !== undefined && Buffer.compare(cursor, start) >= 0;
 }

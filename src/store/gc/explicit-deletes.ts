@@ -11,41 +11,41 @@ import type { DeletionEpoch } from './deletion-epoch.js';
 import type { GcBarrier } from './gc-barrier.js';
 import type { Reachability } from './reachability.js';
 import type { Root } from './root.js';
-import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
+import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
 
-interface Deletion {
+interface DeleteRequest {
   readonly hashes: readonly BlobHash[];
   readonly force: boolean;
   /** Skips standalone blobs. */
   readonly collectableOnly?: true | undefined;
   /** Only checks whether the deletion would be refused, and deletes nothing. */
-  readonly isQuestion: boolean;
+  readonly isDryRun: boolean;
   /** The number of earlier attempts, and the blobs that they deleted, by `hashKey`. */
   readonly earlier?: { readonly triesCount: number; readonly gone: ReadonlySet<string> } | undefined;
   resolve(existed: boolean[]): void;
   reject(error: unknown): void;
 }
 
-export interface OrderedDeletionsDeps {
+export interface ExplicitDeletesDeps {
   readonly store: Pick<BlobStore, 'stat' | 'open' | 'delete'>;
   readonly needed: Pick<Reachability, 'find'>;
   readonly clock: Pick<Clock, 'after'>;
-  readonly turns: GcBarrier;
+  readonly barrier: GcBarrier;
   readonly epoch: DeletionEpoch;
   /** Returns undefined while no other server shares the blobs. */
   readonly shared: () => SharedBlobs | undefined;
 }
 
-export class OrderedDeletions {
-  readonly #deps: OrderedDeletionsDeps;
-  #waiting: Deletion[] = [];
+export class ExplicitDeletes {
+  readonly #deps: ExplicitDeletesDeps;
+  #waiting: DeleteRequest[] = [];
   /** Queued by `runExclusive`. They never reject. */
   readonly #jobs: (() => Promise<void>)[] = [];
   #isDeleting = false;
-  #stopFollowing = () => {};
+  #cancelRefresh = () => {};
   #isClosed = false;
 
-  constructor(deps: OrderedDeletionsDeps) {
+  constructor(deps: ExplicitDeletesDeps) {
     this.#deps = deps;
   }
 
@@ -55,46 +55,46 @@ export class OrderedDeletions {
   }
 
   /** Runs other work that queries `Reachability`, which allows only one query at a time. */
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  runExclusive<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#jobs.push(() => work().then(resolve, reject));
-      if (!this.#isDeleting) void this.#deleteAll();
+      if (!this.#isDeleting) void this.#drain();
     });
   }
 
   /** Returns for each blob whether it existed. Fails with `failed_precondition` if one of them is referenced. */
-  order(deletion: Omit<Deletion, 'earlier' | 'resolve' | 'reject'>): Promise<boolean[]> {
+  submit(deletion: Omit<DeleteRequest, 'earlier' | 'resolve' | 'reject'>): Promise<boolean[]> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject, ...deletion });
-      if (!this.#isDeleting) void this.#deleteAll();
+      if (!this.#isDeleting) void this.#drain();
     });
   }
 
   /** Never rejects. */
-  async #deleteAll(): Promise<void> {
+  async #drain(): Promise<void> {
     this.#isDeleting = true;
     while (this.#waiting.length + this.#jobs.length > 0) {
-      if (this.#waiting.length > 0) await this.#deleteSome(this.#take());
+      if (this.#waiting.length > 0) await this.#runBatch(this.#take());
       await this.#jobs.shift()?.();
     }
     this.#isDeleting = false;
   }
 
-  async #deleteSome(deletions: readonly Deletion[]): Promise<void> {
+  async #runBatch(deletions: readonly DeleteRequest[]): Promise<void> {
     const shared = this.#deps.shared();
     // Fail early: the reachability query would first wait for the offline servers.
     const possible = withoutRefused(deletions, shared?.refusals?.(hashesOf(deletions)));
-    const allowed = await this.#refuseNeeded(possible);
-    const wanted = allowed.filter(({ isQuestion, hashes }) => !isQuestion && hashes.length > 0);
+    const allowed = await this.#rejectReferenced(possible);
+    const wanted = allowed.filter(({ isDryRun, hashes }) => !isDryRun && hashes.length > 0);
     for (const { resolve } of allowed.filter((deletion) => !wanted.includes(deletion))) resolve([]);
-    const agreed = !shared?.takesOrders
+    const twoPhase = !shared?.takesOrders
       ? []
       : wanted.filter(({ force, collectableOnly }) => !force && !collectableOnly);
-    const others = wanted.filter((deletion) => !agreed.includes(deletion));
-    if (shared !== undefined && agreed.length > 0) await this.#deleteAgreed(shared, agreed);
+    const others = wanted.filter((deletion) => !twoPhase.includes(deletion));
+    if (shared !== undefined && twoPhase.length > 0) await this.#deleteShared(shared, twoPhase);
     if (others.length === 0) return;
-    await this.#deps.turns.deleting(async () => {
-      const left = await this.#refuseNeeded(others);
+    await this.#deps.barrier.whileDeleting(async () => {
+      const left = await this.#rejectReferenced(others);
       // Replication may have begun meanwhile, and then the delete needs the two-phase protocol.
       if (shared === undefined && this.#deps.shared() !== undefined) this.#waiting.unshift(...left);
       else await this.#deleteNow(left);
@@ -102,26 +102,26 @@ export class OrderedDeletions {
   }
 
   /** Never rejects. */
-  async #deleteAgreed(shared: SharedBlobs, deletions: readonly Deletion[]): Promise<void> {
+  async #deleteShared(shared: SharedBlobs, deletions: readonly DeleteRequest[]): Promise<void> {
     let left = deletions;
     try {
-      const condemned = await shared.condemn(hashesOf(deletions), 'ordered');
-      left = withoutRefused(deletions, condemned.refused);
-      const { deleted, spared } = await deleteCondemned(this.#deps.epoch, condemned, async () => {
-        left = await this.#refuseNeeded(left);
+      const prepared = await shared.condemn(hashesOf(deletions), 'ordered');
+      left = withoutRefused(deletions, prepared.refused);
+      const { deleted, spared } = await commitUnreachable(this.#deps.epoch, prepared, async () => {
+        left = await this.#rejectReferenced(left);
         return hashesOf(left);
       });
-      const [gone, there] = [deleted, spared].map((some) => new Set(some.map(hashKey))) as [Set<string>, Set<string>];
-      for (const deletion of left) this.#settle(deletion, gone, there);
+      const [gone, aborted] = [deleted, spared].map((some) => new Set(some.map(hashKey))) as [Set<string>, Set<string>];
+      for (const deletion of left) this.#settle(deletion, gone, aborted);
     } catch (error) {
       for (const { reject } of left) reject(error);
     }
   }
 
   /** Resolves a request, or retries all of it if one of its blobs is in `aborted`. Both sets hold `hashKey`s. */
-  #settle(deletion: Deletion, gone: ReadonlySet<string>, there: ReadonlySet<string>): void {
+  #settle(deletion: DeleteRequest, gone: ReadonlySet<string>, aborted: ReadonlySet<string>): void {
     const { hashes, earlier, resolve, reject } = deletion;
-    const left = hashes.find((hash) => there.has(hashKey(hash)));
+    const left = hashes.find((hash) => aborted.has(hashKey(hash)));
     const goneByNow = new Set([...gone, ...(earlier?.gone ?? [])]);
     const triesCount = 1 + (earlier?.triesCount ?? 0);
     if (left === undefined) resolve(hashes.map((hash) => goneByNow.has(hashKey(hash))));
@@ -136,7 +136,7 @@ export class OrderedDeletions {
       );
   }
 
-  #take(): Deletion[] {
+  #take(): DeleteRequest[] {
     let blobs = 0;
     const end = this.#waiting.findIndex(({ hashes }, at) => {
       blobs += hashes.length;
@@ -145,7 +145,7 @@ export class OrderedDeletions {
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
   }
 
-  async #deleteNow(deletions: readonly Deletion[]): Promise<void> {
+  async #deleteNow(deletions: readonly DeleteRequest[]): Promise<void> {
     await Promise.all(
       deletions.map(({ hashes, collectableOnly, resolve, reject }) =>
         this.#deps.store.delete(hashes, { collectableOnly }).then(resolve, reject),
@@ -154,31 +154,31 @@ export class OrderedDeletions {
   }
 
   /** Rejects the deletions that are not allowed, and returns the others. */
-  async #refuseNeeded(deletions: readonly Deletion[]): Promise<Deletion[]> {
-    const asking = deletions.filter(({ force }) => !force);
-    if (asking.length === 0) return [...deletions];
-    const refused = new Set<Deletion>();
-    const refuse = (deletion: Deletion, error: unknown) => {
+  async #rejectReferenced(deletions: readonly DeleteRequest[]): Promise<DeleteRequest[]> {
+    const unforced = deletions.filter(({ force }) => !force);
+    if (unforced.length === 0) return [...deletions];
+    const refused = new Set<DeleteRequest>();
+    const refuse = (deletion: DeleteRequest, error: unknown) => {
       refused.add(deletion);
       deletion.reject(error);
     };
     try {
-      const roots = await this.#deps.needed.find(await this.#presentIn(asking, refuse));
-      this.followSoon();
-      for (const deletion of asking) {
+      const roots = await this.#deps.needed.find(await this.#presentIn(unforced, refuse));
+      this.scheduleRefresh();
+      for (const deletion of unforced) {
         const blobs = deletion.hashes.filter((hash) => roots.has(hashKey(hash)));
         if (blobs.length > 0) refuse(deletion, await refusal(blobs, roots.get(hashKey(blobs[0]!))!));
       }
     } catch (error) {
-      for (const deletion of asking) refuse(deletion, error);
+      for (const deletion of unforced) refuse(deletion, error);
     }
     return deletions.filter((deletion) => !refused.has(deletion));
   }
 
   /** Returns the deletable blobs. A failed lookup rejects only the request that it belongs to. */
   async #presentIn(
-    deletions: readonly Deletion[],
-    refuse: (deletion: Deletion, error: unknown) => void,
+    deletions: readonly DeleteRequest[],
+    refuse: (deletion: DeleteRequest, error: unknown) => void,
   ): Promise<BlobHash[]> {
     try {
       return await this.#present(hashesOf(deletions));
@@ -198,19 +198,19 @@ export class OrderedDeletions {
    * Schedules an empty query before the metadata compacts its change history. While the history reaches back to the
    * last query, `Reachability` reads only the changes instead of all roots.
    */
-  followSoon(): void {
-    this.#stopFollowing();
+  scheduleRefresh(): void {
+    this.#cancelRefresh();
     if (this.#isClosed) return;
-    this.#stopFollowing = this.#deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
-      this.order({ hashes: [], force: false, isQuestion: false }).catch(() => {});
+    this.#cancelRefresh = this.#deps.clock.after(limits.kvHistoryMilliseconds / 2, () => {
+      this.submit({ hashes: [], force: false, isDryRun: false }).catch(() => {});
     });
   }
 
   /** Filters out missing blobs, and the empty blob, which cannot be deleted. */
   async #present(hashes: readonly BlobHash[]): Promise<BlobHash[]> {
     const stats = await this.#deps.store.stat(hashes);
-    const isThere = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
-    return hashes.filter((hash, i) => isThere[i] && !hashesEqual(hash, emptyDigest.hash));
+    const exists = await Promise.all(hashes.map((hash, i) => stats[i] !== undefined || this.#isDamaged(hash)));
+    return hashes.filter((hash, i) => exists[i] && !hashesEqual(hash, emptyDigest.hash));
   }
 
   /** `stat` reports a damaged blob as missing, but it may still be partly readable, and can be deleted. */
@@ -227,19 +227,19 @@ export class OrderedDeletions {
   /** Cancels the query that `scheduleRefresh` has scheduled. */
   close(): void {
     this.#isClosed = true;
-    this.#stopFollowing();
+    this.#cancelRefresh();
   }
 }
 
-function hashesOf(deletions: readonly Deletion[]): BlobHash[] {
+function hashesOf(deletions: readonly DeleteRequest[]): BlobHash[] {
   return deletions.flatMap(({ hashes }) => hashes);
 }
 
 /** Rejects the requests that contain a refused blob, and returns the others. */
 function withoutRefused(
-  deletions: readonly Deletion[],
+  deletions: readonly DeleteRequest[],
   refused: ReadonlyMap<string, CairnError> = new Map(),
-): readonly Deletion[] {
+): readonly DeleteRequest[] {
   return deletions.filter(({ hashes, reject }) => {
     const blob = hashes.find((hash) => refused.has(hashKey(hash)));
     if (blob !== undefined) reject(refused.get(hashKey(blob)));

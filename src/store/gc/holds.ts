@@ -25,7 +25,7 @@ export function shareHolds(cellsCount: number = limits.leaseCellsCount): SharedH
 }
 
 /** Any thread may call this. It must do so before it looks the blobs up. */
-export function holdParts({ latest, cells }: SharedHolds, hashes: readonly BlobHash[]): void {
+export function holdBlobs({ latest, cells }: SharedHolds, hashes: readonly BlobHash[]): void {
   const number = Atomics.load(latest, 0);
   // No hold has ever been opened.
   if (number === 0) return;
@@ -35,16 +35,16 @@ export function holdParts({ latest, cells }: SharedHolds, hashes: readonly BlobH
 /** Opens and closes holds. Main thread only. */
 export class Holds {
   readonly #shared: SharedHolds;
-  readonly #release: (need: Referrer) => void;
+  readonly #release: (referrer: Referrer) => void;
   /** The numbers of the open holds, oldest first. */
   readonly #open = new Set<number>();
   /** The open holds that pin every blob. */
   readonly #ofAll = new Set<number>();
   /** Blobs that only a hold has saved from collection, by `hashKey`. */
-  #refused = new Set<string>();
+  #skipped = new Set<string>();
 
   /** `release` hands blobs back to the collector after the hold that saved them has ended. */
-  constructor(shared: SharedHolds, release: (need: Referrer) => void) {
+  constructor(shared: SharedHolds, release: (referrer: Referrer) => void) {
     this.#shared = shared;
     this.#release = release;
   }
@@ -60,7 +60,7 @@ export class Holds {
     return () => {
       const [oldest] = this.#open;
       this.#ofAll.delete(number);
-      if (this.#open.delete(number) && (ofAll || number === oldest)) this.#lookAgain();
+      if (this.#open.delete(number) && (ofAll || number === oldest)) this.#releaseSkipped();
     };
   }
 
@@ -70,17 +70,17 @@ export class Holds {
     if (oldest === undefined) return false;
     if (this.#ofAll.size === 0 && Atomics.load(cells, cellOf(collectable, cells)) < oldest) return false;
     // The next full scan finds the blobs beyond the limit.
-    if (this.#refused.size < limits.gcCandidatesCountMax) this.#refused.add(hashKey(collectable));
+    if (this.#skipped.size < limits.gcCandidatesCountMax) this.#skipped.add(hashKey(collectable));
     return true;
   }
 
-  #lookAgain(): void {
-    const refused = this.#refused;
-    if (refused.size === 0) return;
-    this.#refused = new Set();
+  #releaseSkipped(): void {
+    const skipped = this.#skipped;
+    if (skipped.size === 0) return;
+    this.#skipped = new Set();
     this.#release({
       async mark(marks) {
-        for (const key of refused) marks.add(hashOfKey(key));
+        for (const key of skipped) marks.add(hashOfKey(key));
         return true;
       },
     });

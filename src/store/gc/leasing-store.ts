@@ -14,7 +14,7 @@ import type {
 import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
-import { holdParts, type SharedHolds } from './holds.js';
+import { holdBlobs, type SharedHolds } from './holds.js';
 import type { Leases } from './leases.js';
 
 export interface LeasingStoreDeps {
@@ -37,7 +37,7 @@ export class LeasingStore extends ForwardingStore {
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
     // A caller without an intent does not rely on the result.
     if (options?.intent) this.#leases?.give(hashes);
-    if (options?.intent === 'hold') holdParts(this.#holds, hashes);
+    if (options?.intent === 'hold') holdBlobs(this.#holds, hashes);
     return super.stat(hashes, options);
   }
 
@@ -54,7 +54,7 @@ export class LeasingStore extends ForwardingStore {
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     if (options?.collectable) {
       const hashes = blobs.map(({ digest }) => digest.hash);
-      holdParts(this.#holds, hashes);
+      holdBlobs(this.#holds, hashes);
     }
     return super.writeMany(blobs, options);
   }

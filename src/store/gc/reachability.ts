@@ -24,7 +24,7 @@ interface Group {
   /** A new number is assigned each time the group is marked from scratch. */
   readonly number: number;
   /** A root was deleted or changed since the group was marked, so some marks may be stale. */
-  hasLost: boolean;
+  hasLostRoot: boolean;
   /** A root with an unreadable tree node, which may therefore reference any blob. */
   unreadable: Root | undefined;
 }
@@ -42,7 +42,7 @@ class MarkedGroups {
 
   /** Creates a group that `find` does not return until it is passed to `keep`. */
   begin(kind: RootKind, prefix: string): Group {
-    const group: Group = { kind, prefix, number: ++this.#lastNumber, hasLost: false, unreadable: undefined };
+    const group: Group = { kind, prefix, number: ++this.#lastNumber, hasLostRoot: false, unreadable: undefined };
     this.#byNumber.set(group.number, group);
     return group;
   }
@@ -97,16 +97,16 @@ export type Rest = () => Promise<void>;
 /** The state of one `find` query. */
 class Search {
   /** The reachable blobs by `hashKey`, each with a root that references it. */
-  readonly needed = new Map<string, Root>();
+  readonly reachable = new Map<string, Root>();
   readonly #wanted: ReadonlySet<string>;
 
   constructor(blobs: readonly BlobHash[]) {
     this.#wanted = new Set(blobs.map(hashKey));
   }
 
-  note(blob: BlobHash, root: Root): void {
+  record(blob: BlobHash, root: Root): void {
     const key = hashKey(blob);
-    if (this.#wanted.has(key) && !this.needed.has(key)) this.needed.set(key, root);
+    if (this.#wanted.has(key) && !this.reachable.has(key)) this.reachable.set(key, root);
   }
 }
 
@@ -129,30 +129,30 @@ export class Reachability {
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, Root>> {
     const revision = await this.#bringUpToDate();
     const search = new Search(blobs);
-    for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { search });
+    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { search });
     for (const blob of blobs) {
       for (const group of this.#marked.groupsOf(blob)) {
-        if (!search.needed.has(hashKey(blob))) await this.#readAgain(group, revision, { search });
+        if (!search.reachable.has(hashKey(blob))) await this.#markAgain(group, revision, { search });
       }
     }
-    return search.needed;
+    return search.reachable;
   }
 
   /** Fails with `failed_precondition` while any root is unreadable, since that root may reference any blob. */
   async findUnreachable(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
     const revision = await this.#bringUpToDate(rest);
-    for (const group of [...this.#marked.unreadable]) await this.#readAgain(group, revision, { rest });
-    const unneeded: BlobHash[] = [];
+    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { rest });
+    const unreachable: BlobHash[] = [];
     for (const blob of blobs) {
       let groups = this.#marked.groupsOf(blob);
-      while (groups.length > 0 && groups.every(({ hasLost }) => hasLost)) {
-        await this.#readAgain(groups[0]!, revision, { rest });
+      while (groups.length > 0 && groups.every(({ hasLostRoot }) => hasLostRoot)) {
+        await this.#markAgain(groups[0]!, revision, { rest });
         groups = this.#marked.groupsOf(blob);
       }
-      if (groups.length === 0) unneeded.push(blob);
+      if (groups.length === 0) unreachable.push(blob);
     }
-    for (const { unreadable } of this.#marked.unreadable) throw await unknownNeeds(unreadable!);
-    return unneeded;
+    for (const { unreadable } of this.#marked.unreadable) throw await unreadableRootError(unreadable!);
+    return unreachable;
   }
 
   /** Discards the marks. Call this, at any time, when the metadata may have been replaced and its revisions reset. */
@@ -203,7 +203,7 @@ export class Reachability {
   async #take({ events }: WatchBatch): Promise<void> {
     for (const event of events) {
       const isPut = event.kind === 'put';
-      if (!isPut || event.item.version > 1) this.#noteLoss(isPut ? event.item.key : event.key);
+      if (!isPut || event.item.version > 1) this.#recordLostRoot(isPut ? event.item.key : event.key);
       if (isPut) await this.#mark(event.item);
     }
   }
@@ -243,14 +243,14 @@ export class Reachability {
     await this.#marked.mark(group, found.kind.root(item));
   }
 
-  #noteLoss(key: Uint8Array): void {
+  #recordLostRoot(key: Uint8Array): void {
     const found = this.#groupOf(key);
     const group = found && this.#marked.find(found.prefix);
-    if (group !== undefined) group.hasLost = true;
+    if (group !== undefined) group.hasLostRoot = true;
   }
 
   /** Marks a group from scratch, and records the blobs that `search` is looking for. */
-  async #readAgain(
+  async #markAgain(
     old: Group,
     revision: number,
     { search, rest }: { readonly search?: Search; readonly rest?: Rest | undefined },
@@ -262,7 +262,7 @@ export class Reachability {
       for await (const items of rootRows(this.#kv, prefix, { revision, rest })) {
         isEmpty = false;
         const roots = items.map((item) => kind.root(item));
-        await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.note(blob, root))));
+        await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.record(blob, root))));
       }
     } catch (error) {
       this.#marked.drop(group);
@@ -274,7 +274,7 @@ export class Reachability {
   }
 }
 
-async function unknownNeeds(root: Root): Promise<CairnError> {
+async function unreadableRootError(root: Root): Promise<CairnError> {
   const what = await root.describe(emptyDigest.hash);
   const message = `${what} is not fully readable, so it may reference any blob: store it again, or delete it`;
   return new CairnError('failed_precondition', message);

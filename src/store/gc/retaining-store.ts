@@ -29,13 +29,13 @@ import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
 import type { KvStore } from '../../meta/kv.js';
 import { DeletionEpoch, type RootWriter } from './deletion-epoch.js';
-import { OrderedDeletions } from './explicit-deletes.js';
+import { ExplicitDeletes } from './explicit-deletes.js';
 import { GcBarrier } from './gc-barrier.js';
 import type { Holds } from './holds.js';
 import { PassedMarks } from './marks.js';
 import type { Reachability, Rest } from './reachability.js';
 import type { Referrer } from './root.js';
-import { deleteCondemned, type SharedBlobs } from './shared-blobs.js';
+import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
 
 /** The GC interface for code that writes roots. */
 export interface Retention {
@@ -46,11 +46,11 @@ export interface Retention {
    * new rows reference is present. `store` must write through the given writer. Both may be called more than once, and
    * neither may delete blobs.
    */
-  commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T>;
+  commitRoot<T>(check: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T>;
   /** Protects the referrer's blobs from GC until the returned function is called. */
-  hold(need: Referrer): () => void;
+  hold(referrer: Referrer): () => void;
   /** Schedules GC of the blobs that the referrer no longer references. */
-  release(need: Referrer): void;
+  release(referrer: Referrer): void;
 }
 
 export interface SweepOptions {
@@ -70,7 +70,7 @@ export interface SweepOptions {
 
 /** Blobs that are being deleted, by `hashKey`. */
 interface Sweep {
-  readonly parts: ReadonlySet<string>;
+  readonly blobs: ReadonlySet<string>;
   readonly ended: Promise<void>;
 }
 
@@ -89,26 +89,26 @@ export interface RetainingStoreDeps {
   /** Returns an error if the metadata may lack roots. Only forced deletes are allowed then. */
   readonly distrust?: (() => Promise<CairnError | undefined>) | undefined;
   /** Receives the referrers that are passed to `release`. */
-  readonly onReleased?: ((need: Referrer) => void) | undefined;
+  readonly onReleased?: ((referrer: Referrer) => void) | undefined;
 }
 
 export class RetainingStore extends ForwardingStore implements Retention {
   readonly #needed: RetainingStoreDeps['needed'];
   readonly #findReferenced: RetainingStoreDeps['findReferenced'];
-  readonly #onReleased: (need: Referrer) => void;
+  readonly #onReleased: (referrer: Referrer) => void;
   readonly #holds = new Set<Referrer>();
   readonly #isHeldByClient: DeleteOptions['isHeld'];
   readonly #epoch: DeletionEpoch;
-  readonly #turns: GcBarrier;
+  readonly #barrier: GcBarrier;
   readonly #shared: () => SharedBlobs | undefined;
-  readonly #deletions: OrderedDeletions;
+  readonly #deletions: ExplicitDeletes;
   #sweep: Sweep | undefined;
 
   constructor(deps: RetainingStoreDeps) {
     const { store, needed, clock, kv, holds, distrust, shared = () => undefined, onReleased = () => {} } = deps;
     super(store);
     this.#epoch = new DeletionEpoch(kv);
-    this.#turns = new GcBarrier(this.#epoch, (spared) => this.release(needOf(spared)));
+    this.#barrier = new GcBarrier(this.#epoch, (vetoed) => this.release(needOf(vetoed)));
     this.#shared = shared;
     this.#isHeldByClient = holds && ((collectable) => holds.isHeld(collectable));
     this.#onReleased = onReleased;
@@ -119,31 +119,31 @@ export class RetainingStore extends ForwardingStore implements Retention {
       if (refusal !== undefined) throw refusal;
       return needed.find(blobs);
     };
-    this.#deletions = new OrderedDeletions({
+    this.#deletions = new ExplicitDeletes({
       store,
       needed: { find },
       clock,
       shared,
-      turns: this.#turns,
+      barrier: this.#barrier,
       epoch: this.#epoch,
     });
   }
 
   get deletedCount(): number {
-    return this.#turns.deletedCount;
+    return this.#barrier.deletedCount;
   }
 
-  commitRoot<T>(look: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
-    return this.#turns.commitRoot(look, store);
+  commitRoot<T>(check: () => Promise<void>, store: (writer: RootWriter) => Promise<T>): Promise<T> {
+    return this.#barrier.commitRoot(check, store);
   }
 
-  hold(need: Referrer): () => void {
-    this.#holds.add(need);
-    return () => void this.#holds.delete(need);
+  hold(referrer: Referrer): () => void {
+    this.#holds.add(referrer);
+    return () => void this.#holds.delete(referrer);
   }
 
-  release(need: Referrer): void {
-    this.#onReleased(need);
+  release(referrer: Referrer): void {
+    this.#onReleased(referrer);
   }
 
   override stat(hashes: readonly BlobHash[], options?: StatOptions): Promise<(BlobStat | undefined)[]> {
@@ -165,7 +165,7 @@ export class RetainingStore extends ForwardingStore implements Retention {
   /** Resolves when the sweep of these blobs has ended. Undefined if none of them is being swept. */
   #swept(hashes: readonly BlobHash[]): Promise<void> | undefined {
     const sweep = this.#sweep;
-    return sweep && hashes.some((hash) => sweep.parts.has(hashKey(hash))) ? sweep.ended : undefined;
+    return sweep && hashes.some((hash) => sweep.blobs.has(hashKey(hash))) ? sweep.ended : undefined;
   }
 
   /**
@@ -174,31 +174,33 @@ export class RetainingStore extends ForwardingStore implements Retention {
   sweep(blobs: readonly BlobHash[], options: SweepOptions = {}): Promise<BlobHash[]> {
     const shared = this.#shared();
     if (shared !== undefined) return this.#sweepShared(shared, blobs, options);
-    return this.#deletions.inTurn(() => this.#sweepNow(blobs, options));
+    return this.#deletions.runExclusive(() => this.#sweepNow(blobs, options));
   }
 
   /** Describes a root that references the blob, for display; undefined if there is none. */
   referrersOf(blob: BlobHash): Promise<string | undefined> {
-    return this.#deletions.inTurn(async () => (await this.#needed.find([blob])).get(hashKey(blob))?.describe(blob));
+    return this.#deletions.runExclusive(async () =>
+      (await this.#needed.find([blob])).get(hashKey(blob))?.describe(blob),
+    );
   }
 
   async #sweepNow(
     blobs: readonly BlobHash[],
-    { remove = (hashes) => this.#removeParts(hashes), rest = () => nextTurn(), evicts }: SweepOptions,
+    { remove = (hashes) => this.#removeCollectable(hashes), rest = () => nextTurn(), evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unneeded = await this.#findFirstUnneeded(blobs, evicts, rest);
-    if (unneeded.length === 0) return [];
+    const unreachable = await this.#findCandidates(blobs, evicts, rest);
+    if (unreachable.length === 0) return [];
     let deleted: BlobHash[] = [];
-    await this.#turns.deleting(async () => {
+    await this.#barrier.whileDeleting(async () => {
       const { promise: ended, resolve: end } = deferred();
-      this.#sweep = { parts: new Set(unneeded.map(hashKey)), ended };
+      this.#sweep = { blobs: new Set(unreachable.map(hashKey)), ended };
       try {
-        const left = await this.#findUnreachable(unneeded, evicts);
+        const left = await this.#findUnreachable(unreachable, evicts);
         // Replication may have begun since the first check, and clients of other servers may rely on the blobs. A later
         // run deletes them.
         if (this.#shared() !== undefined) return;
-        const wasThere = await remove(left);
-        deleted = left.filter((_, index) => wasThere[index]);
+        const existed = await remove(left);
+        deleted = left.filter((_, index) => existed[index]);
       } finally {
         this.#sweep = undefined;
         end();
@@ -207,14 +209,14 @@ export class RetainingStore extends ForwardingStore implements Retention {
     return deleted;
   }
 
-  async #findFirstUnneeded(
+  async #findCandidates(
     blobs: readonly BlobHash[],
     evicts: SweepOptions['evicts'],
     rest: NonNullable<SweepOptions['rest']>,
   ): Promise<readonly BlobHash[]> {
-    const unneeded = await this.#findUnreachable(blobs, evicts, () => rest(this.#deletions.isAwaited));
-    this.#deletions.followSoon();
-    return unneeded;
+    const unreachable = await this.#findUnreachable(blobs, evicts, () => rest(this.#deletions.isAwaited));
+    this.#deletions.scheduleRefresh();
+    return unreachable;
   }
 
   /** Only the reachability queries run exclusively, so that queued deletes do not wait for other servers. */
@@ -223,44 +225,45 @@ export class RetainingStore extends ForwardingStore implements Retention {
     blobs: readonly BlobHash[],
     { rest = () => nextTurn(), cause = 'unneeded', evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unneeded = await this.#deletions.inTurn(() => this.#findFirstUnneeded(blobs, evicts, rest));
-    if (unneeded.length === 0) return [];
-    const condemned = await shared.condemn(unneeded, cause);
-    const look = (some: readonly BlobHash[]) => this.#deletions.inTurn(() => this.#findUnreachable(some, evicts));
-    return [...(await deleteCondemned(this.#epoch, condemned, look)).deleted];
+    const unreachable = await this.#deletions.runExclusive(() => this.#findCandidates(blobs, evicts, rest));
+    if (unreachable.length === 0) return [];
+    const prepared = await shared.condemn(unreachable, cause);
+    const check = (some: readonly BlobHash[]) =>
+      this.#deletions.runExclusive(() => this.#findUnreachable(some, evicts));
+    return [...(await commitUnreachable(this.#epoch, prepared, check)).deleted];
   }
 
   /** This server's vote in a two-phase delete: returns the blobs that its clients or its writes in progress hold. */
-  async findHeld(parts: readonly BlobHash[]): Promise<BlobHash[]> {
-    if (this.#turns.spare(parts)) return [...parts];
-    const free = parts.filter((collectable) => !this.#isHeldByClient?.(collectable));
-    const unheld = new Set((await withoutNeeds(free, this.#holds)).map(hashKey));
-    return parts.filter((collectable) => !unheld.has(hashKey(collectable)));
+  async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
+    if (this.#barrier.veto(blobs)) return [...blobs];
+    const free = blobs.filter((collectable) => !this.#isHeldByClient?.(collectable));
+    const unheld = new Set((await withoutReferenced(free, this.#holds)).map(hashKey));
+    return blobs.filter((collectable) => !unheld.has(hashKey(collectable)));
   }
 
-  #removeParts(hashes: readonly BlobHash[]): Promise<boolean[]> {
+  #removeCollectable(hashes: readonly BlobHash[]): Promise<boolean[]> {
     return this.store.delete(hashes, { collectableOnly: true, isHeld: this.#isHeldByClient });
   }
 
   /** Returns the blobs that neither a root nor a write in progress references. */
-  async #findUnreachable(parts: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
+  async #findUnreachable(blobs: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
     // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
-    const unneeded = await this.#needed.findUnreachable(parts, rest);
-    const referenced = evicts || unneeded.length === 0 ? [] : ((await this.#findReferenced?.(unneeded)) ?? []);
-    return withoutNeeds(unneeded, new Set([needOf(referenced), ...before, ...this.#holds]));
+    const unreachable = await this.#needed.findUnreachable(blobs, rest);
+    const referenced = evicts || unreachable.length === 0 ? [] : ((await this.#findReferenced?.(unreachable)) ?? []);
+    return withoutReferenced(unreachable, new Set([needOf(referenced), ...before, ...this.#holds]));
   }
 
   override delete(
     hashes: readonly BlobHash[],
     { force = false, collectableOnly }: DeleteOptions = {},
   ): Promise<boolean[]> {
-    return this.#deletions.order({ hashes, force, collectableOnly, isQuestion: false });
+    return this.#deletions.submit({ hashes, force, collectableOnly, isDryRun: false });
   }
 
   /** A dry run of `delete`: fails with `failed_precondition` if `delete` would. */
   async refuseDeletion(hashes: readonly BlobHash[]): Promise<void> {
-    await this.#deletions.order({ hashes, force: false, isQuestion: true });
+    await this.#deletions.submit({ hashes, force: false, isDryRun: true });
   }
 
   override close(): Promise<void> {
@@ -269,22 +272,22 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 }
 
-export function needOf(parts: readonly BlobHash[]): Referrer {
+export function needOf(blobs: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
-      for (const collectable of parts) marks.add(collectable);
+      for (const collectable of blobs) marks.add(collectable);
       return true;
     },
   };
 }
 
 /** Returns the blobs that none of the referrers marks, or no blobs if a referrer is unreadable. */
-async function withoutNeeds(parts: readonly BlobHash[], needs: Iterable<Referrer>): Promise<BlobHash[]> {
-  const left = new Map(parts.map((hash) => [hashKey(hash), hash]));
+async function withoutReferenced(blobs: readonly BlobHash[], referrers: Iterable<Referrer>): Promise<BlobHash[]> {
+  const left = new Map(blobs.map((hash) => [hashKey(hash), hash]));
   const marks = new PassedMarks((hash) => void left.delete(hashKey(hash)));
-  for (const need of [...needs]) {
+  for (const referrer of [...referrers]) {
     if (left.size === 0) break;
-    if (!(await need.mark(marks))) return [];
+    if (!(await referrer.mark(marks))) return [];
   }
   return [...left.values()];
 }

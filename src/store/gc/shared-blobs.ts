@@ -27,7 +27,7 @@ export interface PreparedDelete {
    * Deletes these blobs and aborts the delete of all others, so `commit([])` is a full abort. A blob in neither list of
    * the result did not exist.
    */
-  end(unneeded: readonly BlobHash[]): Promise<DeletedBlobs>;
+  end(unreachable: readonly BlobHash[]): Promise<DeletedBlobs>;
 }
 
 export interface DeletedBlobs {
@@ -40,20 +40,20 @@ export interface DeletedBlobs {
  * Runs steps 2 and 3. `findUnreachable` may miss a concurrent root, but the new epoch makes that root's writer check
  * its blobs again.
  */
-export async function deleteCondemned(
+export async function commitUnreachable(
   epoch: DeletionEpoch,
-  condemned: PreparedDelete,
-  look: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>,
+  prepared: PreparedDelete,
+  findUnreachable: (blobs: readonly BlobHash[]) => Promise<readonly BlobHash[]>,
 ): Promise<DeletedBlobs> {
-  let unneeded: readonly BlobHash[] = [];
+  let unreachable: readonly BlobHash[] = [];
   try {
-    if (condemned.blobs.length > 0) {
-      await epoch.begin();
-      unneeded = await look(condemned.blobs);
+    if (prepared.blobs.length > 0) {
+      await epoch.advance();
+      unreachable = await findUnreachable(prepared.blobs);
     }
   } catch (error) {
-    await condemned.end([]);
+    await prepared.end([]);
     throw error;
   }
-  return condemned.end(unneeded);
+  return prepared.end(unreachable);
 }

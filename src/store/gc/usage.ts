@@ -37,7 +37,7 @@ export interface UsageMeterDeps {
 
 export class UsageMeter {
   readonly #deps: UsageMeterDeps;
-  readonly #turns = new Semaphore(1);
+  readonly #lock = new Semaphore(1);
 
   constructor(deps: UsageMeterDeps) {
     this.#deps = deps;
@@ -45,36 +45,36 @@ export class UsageMeter {
 
   /** Missing blobs count as zero bytes. Fails with `canceled` if the signal aborts. */
   measure(signal?: AbortSignal): Promise<Usage> {
-    return this.#turns.run(() => this.#measure(signal));
+    return this.#lock.run(() => this.#measure(signal));
   }
 
   async #measure(signal: AbortSignal | undefined): Promise<Usage> {
     const { kv, store, kinds } = this.#deps;
-    const scales = new Scales(store, signal);
+    const tally = new UsageTally(store, signal);
     for (const kind of kinds) {
       if (kind.holder === undefined) continue;
       let latest: string | undefined;
       for await (const items of rootRows(kv, kind.prefix)) {
         for (const item of items) {
           const holder = kind.holder(item);
-          if (holder.id !== latest) scales.turnTo({ kind: holder.kind, name: await holder.name() });
+          if (holder.id !== latest) tally.beginName({ kind: holder.kind, name: await holder.name() });
           latest = holder.id;
-          await kind.root(item).mark(scales.marks);
-          await scales.settle();
+          await kind.root(item).mark(tally.marks);
+          await tally.settle();
         }
       }
     }
-    return scales.read();
+    return tally.read();
   }
 }
 
-class Scales {
+class UsageTally {
   /** For each blob, twice the index of the last name that reached it, plus 1 if another name reached it too. */
   readonly #reached = new HashNumbers();
   readonly #names: { kind: Holder['kind']; name: string; bytes: number; aloneBytes: number }[] = [];
   #totalBytes = 0;
   /** Blobs whose size has to be looked up. These are tree nodes, so there are few. */
-  #unweighed: BlobHash[] = [];
+  #unsized: BlobHash[] = [];
   marks = new PassedMarks(() => {});
 
   constructor(
@@ -83,28 +83,28 @@ class Scales {
   ) {}
 
   /** Attributes the following marks to this name. */
-  turnTo(name: Pick<NameUsage, 'kind' | 'name'>): void {
+  beginName(name: Pick<NameUsage, 'kind' | 'name'>): void {
     this.#names.push({ ...name, bytes: 0, aloneBytes: 0 });
     this.marks = new PassedMarks((blob, size) => {
       refuseWhenCanceled(this.signal);
-      if (size !== undefined) this.#weigh(blob, size);
+      if (size !== undefined) this.#count(blob, size);
       // A copy, because the hash may be a view of a whole node.
-      else this.#unweighed.push(blob.slice() as BlobHash);
+      else this.#unsized.push(blob.slice() as BlobHash);
     });
   }
 
   /** Looks up and counts the blobs of unknown size. */
   async settle(): Promise<void> {
-    const blobs = this.#unweighed;
-    this.#unweighed = [];
+    const blobs = this.#unsized;
+    this.#unsized = [];
     for (let at = 0; at < blobs.length; at += limits.lookupSliceCountMax) {
       const slice = blobs.slice(at, at + limits.lookupSliceCountMax);
       const stats = await this.store.stat(slice);
-      for (const [i, blob] of slice.entries()) this.#weigh(blob, stats[i]?.size ?? 0);
+      for (const [i, blob] of slice.entries()) this.#count(blob, stats[i]?.size ?? 0);
     }
   }
 
-  #weigh(blob: BlobHash, size: number): void {
+  #count(blob: BlobHash, size: number): void {
     const index = this.#names.length - 1;
     const name = this.#names[index]!;
     const last = this.#reached.get(blob);

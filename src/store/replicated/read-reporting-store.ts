@@ -20,22 +20,22 @@ export class ReadReportingStore extends ForwardingStore {
   }
 
   override open(hash: BlobHash): Promise<BlobHandle | undefined> {
-    this.#note(hash);
+    this.#record(hash);
     return super.open(hash);
   }
 
   override readNow(hash: BlobHash, target: Uint8Array): number | undefined {
-    this.#note(hash);
+    this.#record(hash);
     return super.readNow(hash, target);
   }
 
-  #note(hash: BlobHash): void {
+  #record(hash: BlobHash): void {
     // A blob that is dropped from a full batch will probably be read again.
     if (this.#used.size < limits.readReportCountMax) this.#used.set(hashKey(hash), hash);
-    this.#cancel ??= this.#clock.after(limits.readReportMilliseconds, () => this.#tell());
+    this.#cancel ??= this.#clock.after(limits.readReportMilliseconds, () => this.#flush());
   }
 
-  #tell(): void {
+  #flush(): void {
     const used = [...this.#used.values()];
     this.#used = new Map();
     this.#cancel = undefined;

@@ -26,22 +26,22 @@ import type { Clock } from '../../base/clock.js';
 import { type BlobHash, type Digest, hashKey } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { deleteCopies } from './delete/delete-replicas.js';
+import { deleteReplicas } from './delete/delete-replicas.js';
 import { Hedges } from './peers/hedges.js';
 import type { NodeStores } from './peers/node-stores.js';
 import type { ClusterMap } from './placement/cluster-map.js';
 import type { StaleMarks } from './placement/stale-marks.js';
-import { type CopyAttempt, gatherCopies } from './quorum/await-quorum.js';
-import { ChangesUnderWay } from './quorum/in-flight-changes.js';
+import { awaitQuorum, type NodeCall } from './quorum/await-quorum.js';
+import { InFlightChanges } from './quorum/in-flight-changes.js';
 import { readersOf } from './quorum/replica-set.js';
 import type { Tombstones } from './quorum/tombstones.js';
 import { resultAfter } from './quorum/write-outcome.js';
-import { findAnywhere, findOnMost } from './read/find-replicas.js';
-import { type ClusterListOptions, listGroups } from './read/list-partitions.js';
+import { findAnywhere, findOnQuorum } from './read/find-replicas.js';
+import { type ClusterListOptions, listPartitions } from './read/list-partitions.js';
 import { openNearest } from './read/open-nearest.js';
 import { NodeWrites } from './write/node-writes.js';
 import { spreadBlob, writeBlob } from './write/write-blob.js';
-import { writeManyCopies } from './write/write-quorum.js';
+import { writeManyQuorum } from './write/write-quorum.js';
 
 export interface ReplicatedStoreDeps {
   readonly map: ClusterMap;
@@ -55,14 +55,14 @@ export interface ReplicatedStoreDeps {
 
 export class ReplicatedStore implements BlobStore {
   /** What `settled` waits for. */
-  readonly changes = new ChangesUnderWay();
+  readonly changes = new InFlightChanges();
   readonly #deps: ReplicatedStoreDeps & {
     readonly hedges: Hedges;
-    readonly changes: ChangesUnderWay;
+    readonly changes: InFlightChanges;
     readonly writes: NodeWrites;
   };
   /** What `close` waits for. */
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
   #isClosed = false;
 
   constructor(deps: ReplicatedStoreDeps) {
@@ -74,7 +74,7 @@ export class ReplicatedStore implements BlobStore {
   async stat(hashes: readonly BlobHash[], options: StatOptions = {}): Promise<(BlobStat | undefined)[]> {
     this.#refuseWhenClosed();
     const isReliedOn = options.intent || options.copiesMin;
-    return isReliedOn ? findOnMost(this.#deps, hashes, options) : findAnywhere(this.#deps, hashes);
+    return isReliedOn ? findOnQuorum(this.#deps, hashes, options) : findAnywhere(this.#deps, hashes);
   }
 
   async open(hash: BlobHash): Promise<BlobHandle | undefined> {
@@ -89,7 +89,7 @@ export class ReplicatedStore implements BlobStore {
 
   async writeMany(blobs: readonly NamedBlob[], options: WriteManyOptions = {}): Promise<(WriteResult | CairnError)[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(writeManyCopies(this.#deps, blobs, options));
+    return this.#tracked(writeManyQuorum(this.#deps, blobs, options));
   }
 
   /** Replicates a blob that was written only to the local store. */
@@ -100,12 +100,12 @@ export class ReplicatedStore implements BlobStore {
 
   async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     this.#refuseWhenClosed();
-    return this.#tracked(deleteCopies(this.#deps, hashes, options));
+    return this.#tracked(deleteReplicas(this.#deps, hashes, options));
   }
 
   async list(options: ClusterListOptions): Promise<Digest[]> {
     this.#refuseWhenClosed();
-    return listGroups(this.#deps, (group) => readersOf(this.#deps, group), options);
+    return listPartitions(this.#deps, (group) => readersOf(this.#deps, group), options);
   }
 
   /** An estimate, extrapolated from the nodes that respond. */
@@ -116,15 +116,15 @@ export class ReplicatedStore implements BlobStore {
     const names = [...new Set(groups.flatMap(({ replicas }) => replicas))];
     const attempts = names
       .filter((nodeId) => map.isUp(nodeId))
-      .map((nodeId): CopyAttempt<StoreUsage> => {
+      .map((nodeId): NodeCall<StoreUsage> => {
         const run = (stopped: AbortSignal) =>
           nodes.ask(nodeId, (store) => unlessCanceled(store.usage(), stopped), stopped);
         return { nodeId, run };
       });
-    const { done } = await gatherCopies(attempts, (soFar) => (soFar.done.size > 0 ? 'enough' : 'open'), clock);
+    const { done } = await awaitQuorum(attempts, (soFar) => (soFar.done.size > 0 ? 'enough' : 'open'), clock);
     const usages = [...done.values()];
-    const copies = groups.reduce((sum, { replicas }) => sum + replicas.length, 0) / groups.length;
-    const share = usages.length === 0 ? 0 : names.length / usages.length / copies;
+    const replicasPerPartition = groups.reduce((sum, { replicas }) => sum + replicas.length, 0) / groups.length;
+    const share = usages.length === 0 ? 0 : names.length / usages.length / replicasPerPartition;
     const sum = (of: (usage: StoreUsage) => number) => usages.reduce((total, usage) => total + of(usage), 0);
     return {
       blobs: Math.round(share * sum(({ blobs }) => blobs)),
@@ -143,14 +143,14 @@ export class ReplicatedStore implements BlobStore {
     if (!(await untilTrue(isKnown, onChange, clock, limits.placementLagMilliseconds))) {
       throw new CairnError('unavailable', `${map.self} has not received the current placement yet`);
     }
-    const meant = new Set(blobs.map(hashKey));
-    await changes.settled((blob) => meant.has(hashKey(blob)));
+    const matching = new Set(blobs.map(hashKey));
+    await changes.settled((blob) => matching.has(hashKey(blob)));
   }
 
   /** Waits for the writes in flight. Does not close the nodes' stores. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled([...this.#underWay]);
+    await Promise.allSettled([...this.#inFlight]);
   }
 
   #refuseWhenClosed(): void {
@@ -158,11 +158,11 @@ export class ReplicatedStore implements BlobStore {
   }
 
   async #tracked<T>(work: Promise<T>): Promise<T> {
-    this.#underWay.add(work);
+    this.#inFlight.add(work);
     try {
       return await work;
     } finally {
-      this.#underWay.delete(work);
+      this.#inFlight.delete(work);
     }
   }
 }

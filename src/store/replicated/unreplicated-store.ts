@@ -46,11 +46,11 @@ export class UnreplicatedStore extends ForwardingStore {
   ): Promise<(WriteResult | CairnError)[]> {
     const results = await super.writeMany(blobs, options);
     if (!this.#isReplicated()) return results;
-    const places = new Semaphore(limits.copiesConcurrencyMax);
+    const semaphore = new Semaphore(limits.copiesConcurrencyMax);
     const { collectable, signal } = options;
     const spread = async (written: WriteResult) => {
       try {
-        return await places.run(() => this.#others.spread(written, { collectable, signal }));
+        return await semaphore.run(() => this.#others.spread(written, { collectable, signal }));
       } catch (error) {
         if (error instanceof CairnError) return error;
         throw error;
@@ -60,8 +60,8 @@ export class UnreplicatedStore extends ForwardingStore {
   }
 
   override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
-    const wereThere = await super.delete(hashes, options);
+    const existed = await super.delete(hashes, options);
     if (this.#isReplicated()) await this.#others.delete(hashes, options);
-    return wereThere;
+    return existed;
   }
 }

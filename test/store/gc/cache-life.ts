@@ -66,7 +66,7 @@ export class CacheLife {
   readonly #contents: readonly Content[];
   readonly #place = memoryPlace();
   /** The lease expiry of each blob, by `hashKey`. */
-  readonly #promised = new Map<string, { readonly hash: BlobHash; readonly until: number }>();
+  readonly #leased = new Map<string, { readonly hash: BlobHash; readonly until: number }>();
   /** What the roots reference: the bytes of file versions, and the blobs of trees and pins. */
   readonly #files = new Map<string, Uint8Array>();
   readonly #holders = new Map<string, readonly BlobHash[]>();
@@ -191,26 +191,26 @@ export class CacheLife {
 
   readonly #actions = [
     ...[this.#put, this.#put, this.#put, this.#ask, this.#read, this.#remove],
-    ...[this.#upload, this.#upload, this.#beginSession, this.#goOn, this.#goOn, this.#changeFile, this.#changeFile],
+    ...[this.#upload, this.#upload, this.#beginSession, this.#resume, this.#resume, this.#changeFile, this.#changeFile],
     ...[this.#sync, this.#pin, this.#release, this.#release, this.#collect, this.#wait],
   ];
 
   /** Records the leases that a call has granted, unless the machine has crashed or the blob was deleted meanwhile. */
-  async #promising(hashes: readonly BlobHash[], ask: () => Promise<readonly boolean[]>): Promise<void> {
+  async #leasing(hashes: readonly BlobHash[], ask: () => Promise<readonly boolean[]>): Promise<void> {
     const removals = hashes.map((hash) => this.#removals.get(hashKey(hash)));
     const until = this.#clock.now() + 1000 * keepSeconds;
-    const answers = await ask();
+    const results = await ask();
     if (this.#disk.fs.crashed) return;
     for (const [index, hash] of hashes.entries()) {
       const key = hashKey(hash);
-      const isSure = answers[index] && removals[index] === this.#removals.get(key) && !isOdd(removals[index]);
-      if (isSure) this.#promised.set(key, { hash, until });
+      const isSure = results[index] && removals[index] === this.#removals.get(key) && !isOdd(removals[index]);
+      if (isSure) this.#leased.set(key, { hash, until });
     }
   }
 
   async #put(): Promise<void> {
     const { digest, bytes } = this.#random.pick(this.#contents);
-    await this.#promising([digest.hash], async () => {
+    await this.#leasing([digest.hash], async () => {
       await this.#machine.store.write(bytes);
       return [true];
     });
@@ -218,13 +218,13 @@ export class CacheLife {
 
   async #ask(): Promise<void> {
     const hashes = this.#contents.map(({ digest }) => digest.hash).filter(() => this.#random.chance(0.05));
-    await this.#promising(hashes, async () =>
+    await this.#leasing(hashes, async () =>
       (await this.#machine.store.stat(hashes, { intent: 'keep' })).map((stat) => stat !== undefined),
     );
   }
 
   async #read(): Promise<void> {
-    const { hash, until } = this.#random.pick([...this.#promised.values(), { hash: undefined, until: 0 }]);
+    const { hash, until } = this.#random.pick([...this.#leased.values(), { hash: undefined, until: 0 }]);
     if (hash !== undefined && until > this.#clock.now()) await this.#readBlob(hash, () => until > this.#clock.now());
     const version = this.#random.pick([...this.#files.keys(), undefined]);
     if (version !== undefined) await this.#readVersion(version);
@@ -237,13 +237,13 @@ export class CacheLife {
     const count = () => this.#removals.set(key, (this.#removals.get(key) ?? 0) + 1);
     // One delete at a time for each blob, so that an odd count means that a delete is in flight.
     if (isOdd(this.#removals.get(key))) return;
-    const before = this.#promised.get(key);
-    this.#promised.delete(key);
+    const before = this.#leased.get(key);
+    this.#leased.delete(key);
     count();
     try {
       await this.#machine.store.delete([hash]);
     } catch (error) {
-      if (before !== undefined && errorCode(error) === 'failed_precondition') this.#promised.set(key, before);
+      if (before !== undefined && errorCode(error) === 'failed_precondition') this.#leased.set(key, before);
       throw error;
     } finally {
       count();
@@ -276,7 +276,7 @@ export class CacheLife {
   }
 
   /** Sends some or all of the remaining bytes of an upload. */
-  async #goOn(): Promise<void> {
+  async #resume(): Promise<void> {
     const [uploadId, bytes] = this.#random.pick([...this.#sessions, [undefined, undefined] as const]);
     if (uploadId === undefined) return;
     // No other actor may use the upload meanwhile.
@@ -406,7 +406,7 @@ export class CacheLife {
   }
 
   async #check(): Promise<void> {
-    for (const { hash, until } of this.#promised.values()) {
+    for (const { hash, until } of this.#leased.values()) {
       await this.#readBlob(hash, () => until > this.#clock.now());
     }
     for (const [name, hashes] of this.#holders) {
@@ -439,13 +439,13 @@ const isOdd = (count = 0) => count % 2 === 1;
  * different revisions.
  */
 function readOnce(needed: Reachability): RetainingStoreDeps['needed'] {
-  const unneeded = new Set<string>();
+  const unreachable = new Set<string>();
   return {
     find: (blobs) => needed.find(blobs),
     async findUnreachable(blobs, rest) {
-      const unknown = blobs.filter((hash) => !unneeded.has(hashKey(hash)));
-      for (const hash of await needed.findUnreachable(unknown, rest)) unneeded.add(hashKey(hash));
-      return blobs.filter((hash) => unneeded.has(hashKey(hash)));
+      const unknown = blobs.filter((hash) => !unreachable.has(hashKey(hash)));
+      for (const hash of await needed.findUnreachable(unknown, rest)) unreachable.add(hashKey(hash));
+      return blobs.filter((hash) => unreachable.has(hashKey(hash)));
     },
   };
 }

@@ -72,10 +72,10 @@ it('frees all of a file that is deleted just as the full scan reaches its manife
     clock,
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      async findUnreachable(...question) {
+      async findUnreachable(...args) {
         // Each batch makes two queries. The file is deleted when the second batch has begun.
         if (--left === 0) await files.delete(fileId);
-        return needed.findUnreachable(...question);
+        return needed.findUnreachable(...args);
       },
     }),
   });
@@ -119,10 +119,10 @@ it('shortens its background pauses after a delete', async () => {
     clock,
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      findUnreachable(...question) {
+      findUnreachable(...args) {
         // Each batch makes two queries.
         if (++looksCount === 3) collector.release({ mark: async () => true });
-        return needed.findUnreachable(...question);
+        return needed.findUnreachable(...args);
       },
     }),
   });
@@ -158,9 +158,9 @@ it('retries soon when another server does not respond', async () => {
     onFailed: (error) => failures.push(error),
     adaptNeeded: (needed) => ({
       find: (blobs) => needed.find(blobs),
-      async findUnreachable(...question) {
+      async findUnreachable(...args) {
         if (failures.length === 0) throw new CairnError('unavailable', 'another server is away');
-        return needed.findUnreachable(...question);
+        return needed.findUnreachable(...args);
       },
     }),
   });
@@ -191,9 +191,9 @@ it('keeps a blob that is also standalone, whichever write came first', async () 
 it('keeps an existing blob that an upload in progress has reused', async () => {
   const { files, collector, plain } = await openRetained();
   const { fileId } = await files.upload('earlier', first);
-  let goOn = () => {};
+  let resume = () => {};
   const stalled = new Promise<void>((resolve) => {
-    goOn = resolve;
+    resume = resolve;
   });
   let begun = () => {};
   const hasBegun = new Promise<void>((resolve) => {
@@ -211,7 +211,7 @@ it('keeps an existing blob that an upload in progress has reused', async () => {
   await hasBegun;
   await files.delete(fileId);
   await collector.collectAll();
-  goOn();
+  resume();
   const stored = await uploading;
   await collector.collectAll();
   expect(Buffer.compare(await bytesOf((await files.open(stored.fileId)).bytes()), Buffer.concat([first, second]))).toBe(

@@ -91,14 +91,14 @@ itRandom('never evicts a blob that it reported present before the lease expires'
   withCache({ bytesMax: 2 * mib }, async ({ store, pass, takenBytes }) => {
     const blobs = Array.from({ length: 150 }, () => random.bytes(random.between(1, 90_000)));
     /** The remaining lease of each blob in seconds, by index. */
-    const promised = new Map<number, number>();
+    const leased = new Map<number, number>();
     const hashes: (BlobHash | undefined)[] = [];
     const actors: Record<string, () => Promise<void>> = {
       async write() {
         const index = random.below(blobs.length);
         try {
           hashes[index] = (await store.write(blobs[index]!)).digest.hash;
-          promised.set(index, keepSeconds);
+          leased.set(index, keepSeconds);
         } catch (error) {
           expect(errorCode(error)).toBe('no_space');
         }
@@ -108,11 +108,11 @@ itRandom('never evicts a blob that it reported present before the lease expires'
         const hash = hashes[index];
         if (hash === undefined) return;
         const [stat] = await store.stat([hash], { intent: 'keep' });
-        if (stat !== undefined) promised.set(index, keepSeconds);
-        else expect(promised.has(index)).toBe(false);
+        if (stat !== undefined) leased.set(index, keepSeconds);
+        else expect(leased.has(index)).toBe(false);
       },
       async read() {
-        const [index] = random.pick([...promised.keys(), -1].map((index) => [index] as const));
+        const [index] = random.pick([...leased.keys(), -1].map((index) => [index] as const));
         if (index < 0) return;
         const handle = await store.open(hashes[index]!);
         expect(handle, 'a leased blob').toBeDefined();
@@ -120,9 +120,9 @@ itRandom('never evicts a blob that it reported present before the lease expires'
       },
       async wait() {
         pass(1);
-        for (const [index, seconds] of promised) {
-          if (seconds > 1) promised.set(index, seconds - 1);
-          else promised.delete(index);
+        for (const [index, seconds] of leased) {
+          if (seconds > 1) leased.set(index, seconds - 1);
+          else leased.delete(index);
         }
       },
     };

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type BlobHash, hashKey } from '../../../src/base/digest.js';
 import { hashBytes } from '../../../src/lib/blake3/hasher.js';
-import { Holds, holdParts, shareHolds } from '../../../src/store/gc/holds.js';
+import { Holds, holdBlobs, shareHolds } from '../../../src/store/gc/holds.js';
 import { PassedMarks } from '../../../src/store/gc/marks.js';
 import type { Referrer } from '../../../src/store/gc/root.js';
 
@@ -11,13 +11,13 @@ const [a, b] = [collectable('a'), collectable('b')];
 function begin() {
   const shared = shareHolds();
   const release: Referrer[] = [];
-  const holds = new Holds(shared, (need) => release.push(need));
+  const holds = new Holds(shared, (referrer) => release.push(referrer));
   const released = async () => {
     const found: string[] = [];
-    for (const need of release.splice(0)) await need.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
+    for (const referrer of release.splice(0)) await referrer.mark(new PassedMarks((hash) => found.push(hashKey(hash))));
     return found;
   };
-  return { shared, holds, released, find: (...parts: BlobHash[]) => holdParts(shared, parts) };
+  return { shared, holds, released, find: (...parts: BlobHash[]) => holdBlobs(shared, parts) };
 }
 
 it('holds the blobs found since the oldest hold began, until it ends', () => {
@@ -58,7 +58,7 @@ it('does not lower a cell that another thread has raised', () => {
       yield a;
     },
   };
-  holdParts(shared, slow as unknown as BlobHash[]);
+  holdBlobs(shared, slow as unknown as BlobHash[]);
   endFirst();
   expect(holds.isHeld(a)).toBe(true);
 });

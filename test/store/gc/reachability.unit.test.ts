@@ -75,9 +75,9 @@ itRandom('finds exactly the reachable blobs after random changes', 2, async (ran
     else await put(key, ...Array.from({ length: random.below(5) }, () => random.below(blobs.length)));
     if (random.chance(0.1)) await kv.compact((await kv.status()).revision);
     if (random.chance(0.5)) continue;
-    const unneeded = random.chance(0.5) ? await needed.findUnreachable(blobs) : undefined;
+    const unreachable = random.chance(0.5) ? await needed.findUnreachable(blobs) : undefined;
     const names = await namesOf(needed, blobs);
-    if (unneeded !== undefined) expect(unneeded).toEqual(blobs.filter((_, i) => names[i] === undefined));
+    if (unreachable !== undefined) expect(unreachable).toEqual(blobs.filter((_, i) => names[i] === undefined));
     const rows = (await Promise.all(kinds.map(({ prefix }) => kv.range(prefixRange(textKey(prefix)))))).flatMap(
       ({ items }) => items,
     );
@@ -186,9 +186,9 @@ it('starts again after a failure below a tree node', async () => {
 });
 
 it.each([
-  { name: 'has a lower revision', writesCount: 1, isTold: false },
-  { name: 'has caught up with the revision, and the caller says so', writesCount: 3, isTold: true },
-])('reads all roots again when restored metadata $name', async ({ writesCount, isTold }) => {
+  { name: 'has a lower revision', writesCount: 1, isNotified: false },
+  { name: 'has caught up with the revision, and the caller says so', writesCount: 3, isNotified: true },
+])('reads all roots again when restored metadata $name', async ({ writesCount, isNotified }) => {
   const metadataWith = async (blob: BlobHash, count: number) => {
     const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'node');
     for (let i = 0; i < count; i++) await kv.txn({ success: [{ kind: 'put', key: textKey('r/a/1'), value: blob }] });
@@ -199,6 +199,6 @@ it.each([
   const needed = new Reachability({ kv, clock: systemClock, kinds: [new TestRoots('r/')] });
   expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[1]]);
   current = await metadataWith(blobs[1]!, writesCount);
-  if (isTold) needed.forget();
+  if (isNotified) needed.forget();
   expect(await needed.findUnreachable(blobs.slice(0, 2))).toEqual([blobs[0]]);
 });

@@ -148,13 +148,13 @@ it('does not commit a root whose blob was deleted after it was checked', async (
 
   const tree = await planted(world, ['a', 'b']);
   let looks = 0;
-  const look = async () => {
+  const check = async () => {
     looks += 1;
     const [stat] = await store.stat([hashOf('a')]);
     if (stat === undefined) throw new Error('torn');
     if (looks === 1) await store.delete([hashOf('a')]);
   };
-  await expect(names.set({ name: 'docs', tree, host: '', itemCount: 2, fileBytes: 2 }, look)).rejects.toThrow('torn');
+  await expect(names.set({ name: 'docs', tree, host: '', itemCount: 2, fileBytes: 2 }, check)).rejects.toThrow('torn');
   expect([looks, await names.count()]).toEqual([2, 0]);
 });
 
@@ -263,8 +263,8 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
   const needed = { find: async () => new Map(), findUnreachable: async (parts: readonly BlobHash[]) => [...parts] };
   const store = new RetainingStore({
     ...{ store: plain, needed, clock: new ManualClock(), kv },
-    onReleased(need) {
-      void need.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
+    onReleased(referrer) {
+      void referrer.mark({ enter: () => true, add: (blob) => void release.push(formatHash(blob)) });
     },
   });
   const collectable = hashOf('part');
@@ -274,7 +274,7 @@ it("rechecks a root's blobs when another server deletes, and vetoes its deletes 
     async () => {
       held.push((await store.findHeld([collectable])).length);
       // Other servers delete continuously unless they are vetoed.
-      if (held.at(-1) === 0) await elsewhere.begin();
+      if (held.at(-1) === 0) await elsewhere.advance();
     },
     (writer) => writer.txn({ success: [{ kind: 'put', key: Buffer.from('root'), value: collectable }] }),
   );
@@ -302,9 +302,9 @@ it('a refused delete does not affect the others in its batch', async () => {
     condemn: async (blobs: readonly BlobHash[]) => ({
       blobs: blobs.filter((blob) => blob !== refused),
       refused: new Map([[hashKey(refused!), new CairnError('too_few_replicas', 'one of three')]]),
-      async end(unneeded: readonly BlobHash[]) {
-        ended.push(unneeded);
-        return { deleted: unneeded, spared: [] };
+      async end(unreachable: readonly BlobHash[]) {
+        ended.push(unreachable);
+        return { deleted: unreachable, spared: [] };
       },
     }),
   };
@@ -321,11 +321,11 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
   const needed = { find: async () => new Map(), findUnreachable: async () => [] };
-  let sparedCount = 1;
+  let abortedCount = 1;
   const condemn = async (blobs: readonly BlobHash[]) => ({
     blobs,
-    async end(unneeded: readonly BlobHash[]) {
-      return sparedCount-- > 0 ? { deleted: [], spared: unneeded } : { deleted: unneeded, spared: [] };
+    async end(unreachable: readonly BlobHash[]) {
+      return abortedCount-- > 0 ? { deleted: [], spared: unreachable } : { deleted: unreachable, spared: [] };
     },
   });
   const shared = () => ({ takesOrders: true, condemn });
@@ -333,19 +333,19 @@ it('retries the delete of a blob that is written again, up to a limit', async ()
     ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
-  sparedCount = limits.deletionTriesCountMax;
+  abortedCount = limits.deletionTriesCountMax;
   await expect(store.delete([digest.hash])).rejects.toMatchObject({ code: 'conflict' });
 });
 
 it('uses the two-phase delete if replication begins during the reachability check', async () => {
   const plain = new MemoryStore();
   const { digest } = await plain.write(bytes);
-  const condemned: number[] = [];
+  const prepared: number[] = [];
   const theirs: SharedBlobs = {
     takesOrders: true,
     async condemn(blobs) {
-      condemned.push(blobs.length);
-      return { blobs, end: async (unneeded) => ({ deleted: unneeded, spared: [] }) };
+      prepared.push(blobs.length);
+      return { blobs, end: async (unreachable) => ({ deleted: unreachable, spared: [] }) };
     },
   };
   let shared: SharedBlobs | undefined;
@@ -360,7 +360,7 @@ it('uses the two-phase delete if replication begins during the reachability chec
     ...{ store: plain, needed, clock: new ManualClock(), kv: await openMemoryKv(), shared: () => shared },
   });
   expect(await store.delete([digest.hash])).toEqual([true]);
-  expect(condemned).toEqual([1]);
+  expect(prepared).toEqual([1]);
 });
 
 it('prepares no delete of blobs whose replicas are known to be unreachable', async () => {

@@ -14,13 +14,13 @@ it.each([
   { worked: restMax, rest: restMax },
 ])('pauses for $rest ms after $worked ms of work, and not earlier', async ({ worked, rest }) => {
   const clock = new ManualClock();
-  const pace = new Throttle(clock, new BackgroundTime(clock));
+  const throttle = new Throttle(clock, new BackgroundTime(clock));
   for (let round = 0; round < 2; round++) {
     clock.advance(stretch - 1);
-    await pace.rest(restMax);
+    await throttle.rest(restMax);
     clock.advance(worked - (stretch - 1));
     let isOver = false;
-    const resting = pace.rest(restMax).then(() => {
+    const resting = throttle.rest(restMax).then(() => {
       isOver = true;
     });
     clock.advance(rest - 1);

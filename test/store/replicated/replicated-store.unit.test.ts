@@ -32,13 +32,13 @@ async function* stream(...pieces: readonly Uint8Array[]) {
 }
 
 /** Runs the event just before the next stale marks are written. */
-function noteAfter(event: () => unknown): void {
+function beforeMarking(event: () => unknown): void {
   const { behind } = cluster;
-  const note = behind.note.bind(behind);
+  const mark = behind.note.bind(behind);
   behind.note = async (missed) => {
-    behind.note = note;
+    behind.note = mark;
     await event();
-    await note(missed);
+    await mark(missed);
   };
 }
 
@@ -74,7 +74,7 @@ describe('a write', () => {
     const store = await openCluster();
     cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: ['b'], leaving: [] }] };
     cluster.silent.add('b');
-    noteAfter(() => {
+    beforeMarking(() => {
       cluster.placement = { bits: 0, groups: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
       cluster.silent.clear();
     });
@@ -89,7 +89,7 @@ describe('a write', () => {
     async ({ write }) => {
       const store = await openCluster();
       cluster.placement = { bits: 0, groups: [{ replicas: ['a'], joining: [], leaving: [] }] };
-      noteAfter(async () => {
+      beforeMarking(async () => {
         for (const name of ['b', 'c']) await cluster.stores.get(name)!.write(bytes);
         cluster.placement = { bits: 0, groups: [{ replicas: names, joining: [], leaving: [] }] };
       });
@@ -141,9 +141,9 @@ describe('a write', () => {
     {
       name: 'a batch',
       write: async (store: BlobStore) => {
-        const [answer] = await store.writeMany([{ digest: digestBlob(bytes), bytes }], { copiesMin: 3 });
-        if (answer instanceof CairnError) throw answer;
-        return answer;
+        const [result] = await store.writeMany([{ digest: digestBlob(bytes), bytes }], { copiesMin: 3 });
+        if (result instanceof CairnError) throw result;
+        return result;
       },
     },
   ])('of $name that has a majority but too few replicas still marks the missing ones stale', async ({ write }) => {
@@ -186,12 +186,12 @@ it('acknowledges a write without waiting for other writes to stalled nodes', asy
   cluster = await MemoryCluster.open({ names: [...names, 'd'], placement: { bits: 1, groups } });
   const store = cluster.storeAt('a');
   for (const name of ['c', 'd']) cluster.hanging.add(name);
-  let isAnswered = false;
+  let isAcknowledged = false;
   void store.write(blobOf(0)).finally(() => {
-    isAnswered = true;
+    isAcknowledged = true;
   });
   expect(await store.write(blobOf(1))).toMatchObject({ copies: 2 });
-  expect(isAnswered).toBe(false);
+  expect(isAcknowledged).toBe(false);
 });
 
 describe('a lookup', () => {
@@ -218,7 +218,7 @@ describe('a lookup', () => {
     cluster.silent.add('b');
     await store.write(bytes);
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([{ size: bytes.length }]);
-    noteAfter(() => {
+    beforeMarking(() => {
       cluster.placement = { bits: 0, groups: [{ replicas: ['b', 'a'], joining: [], leaving: [] }] };
     });
     expect(await store.stat([hash], { intent: 'keep' })).toEqual([undefined]);
@@ -371,9 +371,9 @@ it('estimates usage without an offline node', async () => {
 it('settled waits only for writes of the given blobs', async () => {
   await openCluster();
   const store = cluster.storeAt('a');
-  let goOn = () => {};
+  let resume = () => {};
   const stalled = new Promise<void>((resolve) => {
-    goOn = resolve;
+    resume = resolve;
   });
   const large = new Uint8Array(limits.packedBlobBytesMax + 1);
   async function* upload() {
@@ -390,7 +390,7 @@ it('settled waits only for writes of the given blobs', async () => {
   });
   await new Promise(setImmediate);
   expect(isSettled).toBe(false);
-  goOn();
+  resume();
   await Promise.all([writing, settled]);
 });
 

@@ -5,13 +5,13 @@ import type { DeleteOptions } from '../../../base/blob-store.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
-import { askAbout } from '../quorum/query-replicas.js';
-import { enoughWithout, groupAt, missedBy } from '../quorum/replica-set.js';
-import type { WriteCopiesDeps } from '../write/write-quorum.js';
+import { queryReplicas } from '../quorum/query-replicas.js';
+import { missedBy, partitionAt, verdictWithout } from '../quorum/replica-set.js';
+import type { QuorumWriteDeps } from '../write/write-quorum.js';
 
 /** Deletes nothing if it is known in advance that no quorum is reachable. */
-export function deleteCopies(
-  deps: WriteCopiesDeps,
+export function deleteReplicas(
+  deps: QuorumWriteDeps,
   hashes: readonly BlobHash[],
   options: DeleteOptions = {},
 ): Promise<boolean[]> {
@@ -19,7 +19,7 @@ export function deleteCopies(
 }
 
 async function deleteOnAll(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   hashes: readonly BlobHash[],
   options: DeleteOptions,
 ): Promise<boolean[]> {
@@ -38,18 +38,18 @@ async function deleteOnAll(
     const { replicas, joining, leaving } = placement.groups[index]!;
     return [...new Set([...replicas, ...joining, ...leaving, ...withOldBlobs])];
   };
-  const answers = await askAbout(
+  const responses = await queryReplicas(
     deps,
     hashes,
     holdersIn,
     (store, some) => store.delete(some, options),
     ({ silent }, at) => {
       const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !silent.has(nodeId));
-      return isEnough ? enoughWithout(deps, silent) : 'open';
+      return isEnough ? verdictWithout(deps, silent) : 'open';
     },
   );
-  const reached = answers.map(({ silent }, at) => {
-    const asked = holdersIn(groupAt({ placement }, hashes[at]!).index);
+  const reached = responses.map(({ silent }, at) => {
+    const asked = holdersIn(partitionAt({ placement }, hashes[at]!).index);
     return new Set(asked.filter((nodeId) => !silent.has(nodeId)));
   });
   const isGone = (at: number) => canDelete(quorum, hashes[at]!, (nodeId) => reached[at]!.has(nodeId));
@@ -62,5 +62,5 @@ async function deleteOnAll(
   for (const [at, hash] of hashes.entries()) {
     if (!isGone(at)) throw refusalToDelete(quorum, hash, (nodeId) => reached[at]!.has(nodeId));
   }
-  return answers.map(({ given }) => given.includes(true));
+  return responses.map(({ values }) => values.includes(true));
 }

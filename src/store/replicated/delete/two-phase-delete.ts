@@ -18,19 +18,19 @@ import { type Random, uniqueName } from '../../../base/random.js';
 import { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, cutOff } from '../placement/cluster-map.js';
 import { type Placement, partitionOf } from '../placement/placement.js';
-import type { Missed, StaleMarks } from '../placement/stale-marks.js';
-import { type Copies, type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
+import type { PartitionReplica, StaleMarks } from '../placement/stale-marks.js';
+import { awaitQuorum, type NodeCall, type Outcomes, type Verdict } from '../quorum/await-quorum.js';
 import { canDelete, refusalToDelete } from '../quorum/deletion-quorum.js';
-import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
+import type { InFlightChanges } from '../quorum/in-flight-changes.js';
 import type { Tombstones } from '../quorum/tombstones.js';
-import type { DeleteParticipant, SweptBlobs } from '../replica/delete-participant.js';
+import type { CommitResult, DeleteParticipant } from '../replica/delete-participant.js';
 
 export interface TwoPhaseDeletesDeps {
   readonly map: ClusterMap;
   readonly behind: Pick<StaleMarks, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   /** A backfill waits for the deletions in here before it decides about their blobs. */
-  readonly changes: Pick<ChangesUnderWay, 'add'>;
+  readonly changes: Pick<InFlightChanges, 'add'>;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly random: Random;
   /**
@@ -41,31 +41,31 @@ export interface TwoPhaseDeletesDeps {
 }
 
 /** See `PreparedDelete` in `gc/shared-blobs.ts`. */
-export interface BegunSweep {
+export interface PreparedTransaction {
   readonly blobs: readonly BlobHash[];
   readonly refused?: ReadonlyMap<string, CairnError>;
-  end(unneeded: readonly BlobHash[]): Promise<SweptBlobs>;
+  end(unreachable: readonly BlobHash[]): Promise<CommitResult>;
 }
 
 /** Every node that the placement names for one of the blobs, with the partition. */
-export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): Missed[] {
+export function holdersOf(placement: Placement, blobs: readonly BlobHash[]): PartitionReplica[] {
   return [...new Set(blobs.map((blob) => partitionOf(placement, blob)))].flatMap((group) => {
     const { replicas, joining, leaving } = placement.groups[group]!;
     return [...replicas, ...joining, ...leaving].map((nodeId) => ({ nodeId, group }));
   });
 }
 
-interface Sweep {
+interface DeleteTransaction {
   readonly name: string;
   readonly cause: DeletionCause;
   readonly beganAt: number;
   /** The blobs that each contacted node has prepared, by `hashKey`. */
-  readonly condemned: ReadonlyMap<string, ReadonlySet<string>>;
+  readonly prepared: ReadonlyMap<string, ReadonlySet<string>>;
 }
 
-function isCondemnedAt({ condemned }: Pick<Sweep, 'condemned'>, blob: BlobHash): (nodeId: string) => boolean {
+function isPreparedAt({ prepared }: Pick<DeleteTransaction, 'prepared'>, blob: BlobHash): (nodeId: string) => boolean {
   const key = hashKey(blob);
-  return (nodeId) => condemned.get(nodeId)?.has(key) === true;
+  return (nodeId) => prepared.get(nodeId)?.has(key) === true;
 }
 
 export class TwoPhaseDeletes {
@@ -100,22 +100,22 @@ export class TwoPhaseDeletes {
    * Steps 1 and 2. Fails with `unavailable` or `timeout` if a node with clients does not respond. An explicit delete
    * ignores holds, and so skips the vote.
    */
-  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
-    if (cause !== 'ordered') return this.#condemnUnheld(blobs, cause);
-    const sweep = await this.#begin(blobs, cause);
-    const refused = this.#refusals(blobs, (blob) => isCondemnedAt(sweep, blob));
-    const end = (unneeded: readonly BlobHash[]) => this.#end(sweep, unneeded);
+  async condemn(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
+    if (cause !== 'ordered') return this.#prepareUnheld(blobs, cause);
+    const transaction = await this.#begin(blobs, cause);
+    const refused = this.#refusals(blobs, (blob) => isPreparedAt(transaction, blob));
+    const end = (unreachable: readonly BlobHash[]) => this.#end(transaction, unreachable);
     return { blobs: blobs.filter((blob) => !refused.has(hashKey(blob))), refused, end };
   }
 
-  async #condemnUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<BegunSweep> {
+  async #prepareUnheld(blobs: readonly BlobHash[], cause: DeletionCause): Promise<PreparedTransaction> {
     // Filter out held blobs first, so that their clients do not have to wait for the delete.
     const free = await this.#unheld(blobs);
-    const sweep = await this.#begin(free, cause);
-    const end = (unneeded: readonly BlobHash[]) => this.#end(sweep, unneeded);
+    const transaction = await this.#begin(free, cause);
+    const end = (unreachable: readonly BlobHash[]) => this.#end(transaction, unreachable);
     try {
-      const condemned = free.filter((blob) => this.#isEnough(cause, blob, isCondemnedAt(sweep, blob)));
-      return { blobs: await this.#unheld(condemned), end };
+      const prepared = free.filter((blob) => this.#isEnough(cause, blob, isPreparedAt(transaction, blob)));
+      return { blobs: await this.#unheld(prepared), end };
     } catch (error) {
       await end([]);
       throw error;
@@ -127,118 +127,121 @@ export class TwoPhaseDeletes {
     const { clientNodes, nodeOf } = this.#deps;
     if (blobs.length === 0) return [];
     const nodeIds = await clientNodes();
-    const answers = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
-    const held = new Set(answers.flat().map(hashKey));
+    const responses = await Promise.all(nodeIds.map((nodeId) => nodeOf(nodeId).findHeld(blobs)));
+    const held = new Set(responses.flat().map(hashKey));
     return blobs.filter((blob) => !held.has(hashKey(blob)));
   }
 
-  async #begin(blobs: readonly BlobHash[], cause: DeletionCause): Promise<Sweep> {
+  async #begin(blobs: readonly BlobHash[], cause: DeletionCause): Promise<DeleteTransaction> {
     const { map, clock, random } = this.#deps;
     const name = uniqueName(random);
     const beganAt = clock.monotonic();
-    const questions = new Map<string, BlobHash[]>();
+    const requests = new Map<string, BlobHash[]>();
     for (const blob of blobs) {
       const holders = holdersOf(map.placement, [blob]).map(({ nodeId }) => nodeId);
       for (const nodeId of new Set([...holders, ...map.withOldBlobs])) {
         if (!map.isUp(nodeId)) continue;
-        const question = questions.get(nodeId);
-        if (question === undefined) questions.set(nodeId, [blob]);
-        else question.push(blob);
+        const request = requests.get(nodeId);
+        if (request === undefined) requests.set(nodeId, [blob]);
+        else request.push(blob);
       }
     }
-    const answers = await this.#askAll(
-      questions,
+    const responses = await this.#callAll(
+      requests,
       (node, some) => node.condemn(name, some, cause),
       (done) => blobs.every((blob) => this.#isEnough(cause, blob, (nodeId) => done.has(nodeId))),
     );
     // One replica's refusal vetoes the blob on all of them.
-    const staying = new Set([...answers.values()].flat().map(hashKey));
-    const keysOf = (nodeId: string) => (answers.has(nodeId) ? questions.get(nodeId)! : []).map(hashKey);
-    const condemned = new Map(
-      [...questions.keys()].map((nodeId) => [nodeId, new Set(keysOf(nodeId).filter((key) => !staying.has(key)))]),
+    const staying = new Set([...responses.values()].flat().map(hashKey));
+    const keysOf = (nodeId: string) => (responses.has(nodeId) ? requests.get(nodeId)! : []).map(hashKey);
+    const prepared = new Map(
+      [...requests.keys()].map((nodeId) => [nodeId, new Set(keysOf(nodeId).filter((key) => !staying.has(key)))]),
     );
-    return { name, cause, beganAt, condemned };
+    return { name, cause, beganAt, prepared };
   }
 
   /** Sends each node its blobs. Once `isEnough` holds, the remaining nodes get only a short grace period. */
-  async #askAll<T>(
-    questions: ReadonlyMap<string, readonly BlobHash[]>,
+  async #callAll<T>(
+    requests: ReadonlyMap<string, readonly BlobHash[]>,
     ask: (node: DeleteParticipant, blobs: readonly BlobHash[]) => Promise<T>,
     isEnough: (done: ReadonlyMap<string, T>) => boolean,
   ): Promise<ReadonlyMap<string, T>> {
     const nodes = this.#nodes;
-    const attempts = [...questions].map(([nodeId, blobs]): CopyAttempt<T> => {
+    const attempts = [...requests].map(([nodeId, blobs]): NodeCall<T> => {
       const run = (stopped: AbortSignal) =>
         nodes.ask(nodeId, (node) => unlessCanceled(ask(node, blobs), stopped), stopped);
       return { nodeId, run };
     });
-    const judge = ({ done }: Copies<T>): Verdict => {
+    const judge = ({ done }: Outcomes<T>): Verdict => {
       if (!isEnough(done)) return 'open';
-      return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isResting(nodeId)) ? 'enough' : 'over';
+      return attempts.some(({ nodeId }) => !done.has(nodeId) && !nodes.isBackedOff(nodeId)) ? 'enough' : 'over';
     };
-    return (await gatherCopies(attempts, judge, this.#deps.clock)).done;
+    return (await awaitQuorum(attempts, judge, this.#deps.clock)).done;
   }
 
-  #end(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    return this.#deps.changes.add(unneeded, this.#recordAndDelete(sweep, unneeded));
+  #end(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+    return this.#deps.changes.add(unreachable, this.#recordAndDelete(transaction, unreachable));
   }
 
   /**
    * Every explicit delete gets a tombstone. Collected and evicted blobs get one only if a node misses the delete: if a
    * restored snapshot brings one back, it is collected or evicted again.
    */
-  async #recordAndDelete(sweep: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    if (sweep.cause === 'ordered' && this.#deps.map.isCurrent) {
-      await this.#deps.tombstones.record(unneeded, 'deleted').catch(async (error: unknown) => {
-        await this.#delete(sweep, []);
+  async #recordAndDelete(transaction: DeleteTransaction, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+    if (transaction.cause === 'ordered' && this.#deps.map.isCurrent) {
+      await this.#deps.tombstones.record(unreachable, 'deleted').catch(async (error: unknown) => {
+        await this.#delete(transaction, []);
         throw error;
       });
     }
-    return this.#delete(sweep, unneeded);
+    return this.#delete(transaction, unreachable);
   }
 
-  async #delete({ name, cause, beganAt, condemned }: Sweep, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
+  async #delete(
+    { name, cause, beganAt, prepared }: DeleteTransaction,
+    unreachable: readonly BlobHash[],
+  ): Promise<CommitResult> {
     const { map, clock, behind, tombstones } = this.#deps;
     // After a long pause the replicas may have aborted the transaction.
     const isLate = clock.monotonic() - beganAt > limits.pendingDeleteMilliseconds / 2;
-    const going = isLate || !map.isCurrent ? [] : unneeded;
-    const questions = new Map(
-      [...condemned].map(([nodeId, keys]) => [nodeId, going.filter((blob) => keys.has(hashKey(blob)))]),
+    const deletable = isLate || !map.isCurrent ? [] : unreachable;
+    const requests = new Map(
+      [...prepared].map(([nodeId, keys]) => [nodeId, deletable.filter((blob) => keys.has(hashKey(blob)))]),
     );
-    const goneAt = (nodeId: string, answer: SweptBlobs | undefined): ReadonlySet<string> => {
-      const spared = new Set(answer?.spared.map(hashKey));
-      const asked = answer === undefined ? [] : questions.get(nodeId)!.map(hashKey);
+    const goneAt = (nodeId: string, response: CommitResult | undefined): ReadonlySet<string> => {
+      const spared = new Set(response?.spared.map(hashKey));
+      const asked = response === undefined ? [] : requests.get(nodeId)!.map(hashKey);
       return new Set(asked.filter((key) => !spared.has(key)));
     };
-    const answers = await this.#askAll(
-      questions,
+    const responses = await this.#callAll(
+      requests,
       (node, some) => node.endSweep(name, some),
       (done) => {
-        const gone = new Map([...done].map(([nodeId, answer]) => [nodeId, goneAt(nodeId, answer)]));
+        const gone = new Map([...done].map(([nodeId, response]) => [nodeId, goneAt(nodeId, response)]));
         const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
-        return going.every((blob) => this.#isEnough(cause, blob, isGoneAt(blob)));
+        return deletable.every((blob) => this.#isEnough(cause, blob, isGoneAt(blob)));
       },
     );
-    const gone = new Map([...questions.keys()].map((nodeId) => [nodeId, goneAt(nodeId, answers.get(nodeId))]));
+    const gone = new Map([...requests.keys()].map((nodeId) => [nodeId, goneAt(nodeId, responses.get(nodeId))]));
     const isGoneAt = (blob: BlobHash) => (nodeId: string) => gone.get(nodeId)?.has(hashKey(blob)) === true;
     const isGone = (blob: BlobHash) => this.#isEnough(cause, blob, isGoneAt(blob));
     await behind.note(() =>
-      going.flatMap((blob): Missed[] => {
+      deletable.flatMap((blob): PartitionReplica[] => {
         const holders = holdersOf(map.placement, [blob]);
-        const isAsked = ({ nodeId }: Missed) => isCondemnedAt({ condemned }, blob)(nodeId);
-        const mayBeGone = ({ nodeId }: Missed) => isGoneAt(blob)(nodeId) || !answers.has(nodeId);
+        const isAsked = ({ nodeId }: PartitionReplica) => isPreparedAt({ prepared }, blob)(nodeId);
+        const mayBeGone = ({ nodeId }: PartitionReplica) => isGoneAt(blob)(nodeId) || !responses.has(nodeId);
         if (!holders.some((holder) => isAsked(holder) && mayBeGone(holder))) return [];
         // If the delete has no quorum, the replicas that applied it must fetch the blob again.
         return holders.filter(({ nodeId }) => !isGone(blob) || !isGoneAt(blob)(nodeId));
       }),
     );
     const isMissed = (blob: BlobHash) => holdersOf(map.placement, [blob]).some(({ nodeId }) => !isGoneAt(blob)(nodeId));
-    const missed = going.filter((blob) => isGone(blob) && isMissed(blob));
+    const missed = deletable.filter((blob) => isGone(blob) && isMissed(blob));
     await tombstones.record(missed, cause === 'ordered' ? 'deleted' : 'collected');
-    const found = new Set([...answers.values()].flatMap(({ deleted }) => deleted).map(hashKey));
+    const found = new Set([...responses.values()].flatMap(({ deleted }) => deleted).map(hashKey));
     return {
-      deleted: going.filter((blob) => found.has(hashKey(blob)) && isGone(blob)),
-      spared: unneeded.filter((blob) => !isGone(blob)),
+      deleted: deletable.filter((blob) => found.has(hashKey(blob)) && isGone(blob)),
+      spared: unreachable.filter((blob) => !isGone(blob)),
     };
   }
 

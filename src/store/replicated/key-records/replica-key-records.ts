@@ -9,7 +9,7 @@ import { CairnError } from '../../../base/errors.js';
 import type { FoundKeyRecord, KeyRecord, LocalKeyRecordStore } from '../../../base/key-record-store.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { endBehind, partitionOf } from '../placement/placement.js';
+import { partitionEndAfter, partitionOf } from '../placement/placement.js';
 import type { NodeKeyRecords } from './node-key-records.js';
 
 export interface ReplicaKeyRecordsDeps {
@@ -17,7 +17,7 @@ export interface ReplicaKeyRecordsDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
   /** Whether the first of two records with the same key wins. */
-  readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
+  readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
   readonly findReferences: NodeKeyRecords['findReferences'];
 }
 
@@ -62,7 +62,7 @@ export class ReplicaKeyRecords implements NodeKeyRecords {
     if (keyRecords.count === 0) return [];
     // Stop at the end of the partition: records may be sparse among many blobs, and the caller wants only one
     // partition.
-    const end = endBehind(map.placement, after);
+    const end = partitionEndAfter(map.placement, after);
     const found = await keyRecords.list(after, limits.keyRecordsMoveBatchCountMax, end);
     if (found.length === 0 && end !== undefined) return [{ key: end, bytes: nothing }];
     return found.map(({ key, bytes = nothing }) => ({ key, bytes }));

@@ -12,19 +12,19 @@ import type { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
 import { majority, partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { type Copies, type CopyAttempt, gatherCopies } from '../quorum/await-quorum.js';
-import { noteMissed } from '../quorum/mark-stale.js';
-import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
-import { canHide, enoughWithout, readersOf, wakeSpared, writersOf } from '../quorum/replica-set.js';
+import { awaitQuorum, type NodeCall, type Outcomes } from '../quorum/await-quorum.js';
+import { markStale } from '../quorum/mark-stale.js';
+import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
+import { mayHideWrite, readersOf, retrySkipped, verdictWithout, writersOf } from '../quorum/replica-set.js';
 import { failureOf, verdictOn } from '../quorum/write-outcome.js';
 import type { NeedingReference, NodeKeyRecords } from './node-key-records.js';
 
-export interface ReplicatedKeyRecordsDeps extends AskAboutDeps<NodeKeyRecords> {
+export interface ReplicatedKeyRecordsDeps extends QueryReplicasDeps<NodeKeyRecords> {
   readonly map: ClusterMap;
   readonly nodes: NodeStores<NodeKeyRecords>;
   readonly behind: Pick<StaleMarks, 'note'>;
   /** As `ReplicaKeyRecordsDeps.isLater`. */
-  readonly isLater: (note: Uint8Array, other: Uint8Array) => boolean;
+  readonly isLater: (keyRecord: Uint8Array, other: Uint8Array) => boolean;
   /** That of the local replica, which sees most writes. */
   readonly written: KeyRecordStore['written'];
 }
@@ -48,34 +48,34 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       if (this.#missesNothing(nearest, group)) believed.add(group);
       return [nearest];
     };
-    const nearest = await askAbout(this.#deps, keys, nearestOf, ask, ({ silent }) =>
+    const nearest = await queryReplicas(this.#deps, keys, nearestOf, ask, ({ silent }) =>
       silent.has(this.#deps.map.self) ? 'open' : 'enough',
     );
-    const found = nearest.map(({ given }) => given[0]);
+    const found = nearest.map(({ values }) => values[0]);
     const left = keys.flatMap((key, at) => {
       const isKnown =
         found[at] !== undefined || (nearest[at]!.silent.size === 0 && believed.has(this.#partitionOf(key)));
       return isKnown ? [] : [at];
     });
-    const others = await askAbout(
+    const others = await queryReplicas(
       this.#deps,
       left.map((at) => keys[at]!),
       (group) => this.#readers(group).slice(1),
       ask,
       ({ silent }, i) => {
         const at = left[i]!;
-        const isHidden = this.#canHide(keys[at]!, [...nearest[at]!.silent, ...silent]);
-        return isHidden ? 'open' : enoughWithout(this.#deps, silent);
+        const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.silent, ...silent]);
+        return isHidden ? 'open' : verdictWithout(this.#deps, silent);
       },
     );
-    for (const [i, { given, silent }] of others.entries()) {
+    for (const [i, { values, silent }] of others.entries()) {
       const at = left[i]!;
-      const keyRecords = given.filter((note) => note !== undefined);
+      const keyRecords = values.filter((keyRecord) => keyRecord !== undefined);
       found[at] = keyRecords.reduce<Uint8Array | undefined>(
-        (last, note) => (last === undefined || this.#deps.isLater(note, last) ? note : last),
+        (last, keyRecord) => (last === undefined || this.#deps.isLater(keyRecord, last) ? keyRecord : last),
         undefined,
       );
-      if (found[at] === undefined) this.#refuseToGuess(keys[at]!, [...nearest[at]!.silent, ...silent]);
+      if (found[at] === undefined) this.#throwIfInconclusive(keys[at]!, [...nearest[at]!.silent, ...silent]);
     }
     return found;
   }
@@ -95,13 +95,13 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   /** Whether the latest write could exist only on these nodes. */
-  #canHide(key: BlobHash, silent: readonly string[]): boolean {
-    return canHide(this.#deps.map, this.#partitionOf(key), silent);
+  #mayHideWrite(key: BlobHash, silent: readonly string[]): boolean {
+    return mayHideWrite(this.#deps.map, this.#partitionOf(key), silent);
   }
 
   /** Throws if a record that was not found could be on a quorum of unresponsive nodes. */
-  #refuseToGuess(key: BlobHash, silent: readonly string[]): void {
-    if (!this.#canHide(key, silent)) return;
+  #throwIfInconclusive(key: BlobHash, silent: readonly string[]): void {
+    if (!this.#mayHideWrite(key, silent)) return;
     throw new CairnError('unavailable', `cannot read the key: no response from ${silent.join(', ')}`);
   }
 
@@ -114,33 +114,34 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const batches = new Map<string, Set<KeyRecord>>();
     const groups = [...new Set(keyRecords.map(({ key }) => map.placement.groups[this.#partitionOf(key)]!))];
     const writers = new Map(groups.map((group) => [group, writersOf(this.#deps, group, majority(group))]));
-    for (const note of keyRecords) {
-      for (const nodeId of writers.get(map.placement.groups[this.#partitionOf(note.key)]!)!) {
+    for (const keyRecord of keyRecords) {
+      for (const nodeId of writers.get(map.placement.groups[this.#partitionOf(keyRecord.key)]!)!) {
         const batch = batches.get(nodeId);
-        if (batch === undefined) batches.set(nodeId, new Set([note]));
-        else batch.add(note);
+        if (batch === undefined) batches.set(nodeId, new Set([keyRecord]));
+        else batch.add(keyRecord);
       }
     }
-    const attempts = [...batches].map(([nodeId, batch]): CopyAttempt<void> => {
+    const attempts = [...batches].map(([nodeId, batch]): NodeCall<void> => {
       const run = (stopped: AbortSignal) =>
         nodes.ask(nodeId, (theirs) => unlessCanceled(theirs.mergeNotes([...batch]), stopped), stopped);
       return { nodeId, run };
     });
-    const isOpen = (soFar: Copies<void>) => groups.some((group) => verdictOn(group, majority(group), soFar) === 'open');
-    const copies = await gatherCopies(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
-    const failed = groups.filter((group) => verdictOn(group, majority(group), copies) !== 'enough');
+    const isOpen = (soFar: Outcomes<void>) =>
+      groups.some((group) => verdictOn(group, majority(group), soFar) === 'open');
+    const outcomes = await awaitQuorum(attempts, (soFar) => (isOpen(soFar) ? 'open' : 'enough'), clock);
+    const failed = groups.filter((group) => verdictOn(group, majority(group), outcomes) !== 'enough');
     if (failed.length > 0) {
-      const woken = failed.filter((group) => wakeSpared(this.#deps, group, copies));
-      if (woken.length === 0 || isLast) throw failureOf(copies.failed, undefined);
+      const woken = failed.filter((group) => retrySkipped(this.#deps, group, outcomes));
+      if (woken.length === 0 || isLast) throw failureOf(outcomes.failed, undefined);
       return this.#write(keyRecords, true);
     }
     refuseWhenCutOff(map);
-    const written = keyRecords.map((note) => {
-      const has = (nodeId: string) => copies.done.has(nodeId) && batches.get(nodeId)!.has(note);
-      return { hash: note.key, done: { has } };
+    const written = keyRecords.map((keyRecord) => {
+      const has = (nodeId: string) => outcomes.done.has(nodeId) && batches.get(nodeId)!.has(keyRecord);
+      return { hash: keyRecord.key, done: { has } };
     });
-    const areOnMost = await noteMissed(this.#deps, written);
-    const left = keyRecords.filter((_, at) => !areOnMost[at]);
+    const haveQuorum = await markStale(this.#deps, written);
+    const left = keyRecords.filter((_, at) => !haveQuorum[at]);
     if (left.length > 0) await this.#write(left, isLast);
   }
 
@@ -157,26 +158,26 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
     const groups = [...new Set(map.placement.groups)];
     // A node with pre-existing data may have references that no other node has.
     const { withOldBlobs } = map;
-    const keepers = groups.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
-    const holders = [...new Set([...keepers, ...withOldBlobs])];
+    const nodeIds = groups.flatMap(({ replicas, leaving }) => [...replicas, ...leaving]);
+    const holders = [...new Set([...nodeIds, ...withOldBlobs])];
     const attempts = holders
       .filter((nodeId) => map.isUp(nodeId))
-      .map((nodeId): CopyAttempt<NeedingReference[]> => {
+      .map((nodeId): NodeCall<NeedingReference[]> => {
         const run = (stopped: AbortSignal) =>
           nodes.ask(nodeId, (keyRecords) => unlessCanceled(keyRecords.findReferences(blobs), stopped), stopped);
         return { nodeId, run };
       });
-    const isHidden = ({ done }: Copies<unknown>) =>
+    const isHidden = ({ done }: Outcomes<unknown>) =>
       withOldBlobs.some((nodeId) => !done.has(nodeId)) ||
       groups.some(({ replicas }) => replicas.filter((nodeId) => !done.has(nodeId)).length >= majority({ replicas }));
-    const answers = await gatherCopies(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
-    if (isHidden(answers)) {
-      const silent = holders.filter((nodeId) => !answers.done.has(nodeId));
+    const responses = await awaitQuorum(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
+    if (isHidden(responses)) {
+      const silent = holders.filter((nodeId) => !responses.done.has(nodeId));
       throw new CairnError(
         'unavailable',
         `cannot check the references to these blobs: no response from ${silent.join(', ')}`,
       );
     }
-    return holders.flatMap((nodeId) => answers.done.get(nodeId) ?? []);
+    return holders.flatMap((nodeId) => responses.done.get(nodeId) ?? []);
   }
 }

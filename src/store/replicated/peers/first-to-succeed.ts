@@ -7,7 +7,7 @@ export interface FirstToSucceedOptions {
 
 /** If all alternatives fail, rejects with the first failure. `attempts` must not be empty. */
 export function firstToSucceed<T>(
-  ways: readonly (() => Promise<T>)[],
+  attempts: readonly (() => Promise<T>)[],
   { hedge = () => () => {} }: FirstToSucceedOptions = {},
 ): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -17,18 +17,18 @@ export function firstToSucceed<T>(
     let cancel = () => {};
     const begin = () => {
       cancel();
-      const way = ways[next++];
-      if (way === undefined || isOver) return;
-      if (next < ways.length) cancel = hedge(begin);
-      way().then(
-        (answer) => {
+      const attempt = attempts[next++];
+      if (attempt === undefined || isOver) return;
+      if (next < attempts.length) cancel = hedge(begin);
+      attempt().then(
+        (result) => {
           isOver = true;
           cancel();
-          resolve(answer);
+          resolve(result);
         },
         (error) => {
           failures.push(error);
-          if (failures.length === ways.length) reject(failures[0]);
+          if (failures.length === attempts.length) reject(failures[0]);
           else if (failures.length === next) begin();
         },
       );

@@ -30,9 +30,9 @@ export class Hedges {
   /** Runs a remote read, adds its latency to the moving average, and refills the token bucket. */
   async measure<T>(read: () => Promise<T>): Promise<T> {
     const began = this.#clock.monotonic();
-    const answer = await read();
+    const result = await read();
     this.#usualMilliseconds += (this.#clock.monotonic() - began - this.#usualMilliseconds) / 16;
     this.#tokens = Math.min(this.#tokens + 1 / limits.readsPerHedge, limits.hedgesCountMax);
-    return answer;
+    return result;
   }
 }

@@ -19,7 +19,7 @@ export const tooSlow: CairnError = new CairnError(
   'the node responded too slowly compared with the other replicas',
 );
 
-interface Rest {
+interface Backoff {
   readonly milliseconds: number;
   readonly begunAt: number;
   readonly until: number;
@@ -27,60 +27,60 @@ interface Rest {
 
 export class NodeStores<Store = BlobStore> {
   readonly #deps: NodeStoresDeps<Store>;
-  readonly #resting = new Map<string, Rest>();
-  readonly #answeredAt = new Map<string, number>();
+  readonly #backoffs = new Map<string, Backoff>();
+  readonly #respondedAt = new Map<string, number>();
 
   constructor(deps: NodeStoresDeps<Store>) {
     this.#deps = deps;
   }
 
-  isResting(nodeId: string): boolean {
-    const rest = this.#resting.get(nodeId);
-    return rest !== undefined && rest.until > this.#deps.clock.monotonic();
+  isBackedOff(nodeId: string): boolean {
+    const backoff = this.#backoffs.get(nodeId);
+    return backoff !== undefined && backoff.until > this.#deps.clock.monotonic();
   }
 
   /**
    * If `signal` aborts with `tooSlow` and the node has completed no other call meanwhile, the node counts as
    * unresponsive.
    */
-  async ask<T>(nodeId: string, question: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
+  async ask<T>(nodeId: string, request: (store: Store) => Promise<T>, signal?: AbortSignal): Promise<T> {
     const { clock } = this.#deps;
-    const askedAt = clock.monotonic();
-    const rest = this.#resting.get(nodeId);
-    if (rest !== undefined && rest.until <= askedAt) {
-      this.#resting.set(nodeId, { ...rest, until: askedAt + rest.milliseconds });
+    const sentAt = clock.monotonic();
+    const backoff = this.#backoffs.get(nodeId);
+    if (backoff !== undefined && backoff.until <= sentAt) {
+      this.#backoffs.set(nodeId, { ...backoff, until: sentAt + backoff.milliseconds });
     }
     try {
-      const answer = await question(this.#deps.of(nodeId));
-      this.#answeredAt.set(nodeId, clock.monotonic());
-      this.#resting.delete(nodeId);
-      return answer;
+      const result = await request(this.#deps.of(nodeId));
+      this.#respondedAt.set(nodeId, clock.monotonic());
+      this.#backoffs.delete(nodeId);
+      return result;
     } catch (error) {
-      const hangs = signal?.reason === tooSlow && (this.#answeredAt.get(nodeId) ?? 0) < askedAt;
-      if (isSilence(error) || hangs) this.#rest(nodeId, askedAt);
+      const hangs = signal?.reason === tooSlow && (this.#respondedAt.get(nodeId) ?? 0) < sentAt;
+      if (isUnreachable(error) || hangs) this.#backoff(nodeId, sentAt);
       throw error;
     }
   }
 
   /** Ends the node's backoff early, because it is needed for a quorum. Another failure still doubles the backoff. */
-  wake(nodeId: string): void {
-    const rest = this.#resting.get(nodeId);
-    if (rest !== undefined) this.#resting.set(nodeId, { ...rest, until: this.#deps.clock.monotonic() });
+  endBackoff(nodeId: string): void {
+    const backoff = this.#backoffs.get(nodeId);
+    if (backoff !== undefined) this.#backoffs.set(nodeId, { ...backoff, until: this.#deps.clock.monotonic() });
   }
 
-  #rest(nodeId: string, askedAt: number): void {
-    const before = this.#resting.get(nodeId);
+  #backoff(nodeId: string, sentAt: number): void {
+    const before = this.#backoffs.get(nodeId);
     // Concurrent calls fail together, and count as one failure.
-    if (before !== undefined && askedAt <= before.begunAt) return;
+    if (before !== undefined && sentAt <= before.begunAt) return;
     const begunAt = this.#deps.clock.monotonic();
     const { first, most } = limits.nodeRestMilliseconds;
     const milliseconds = Math.min(Math.max(2 * (before?.milliseconds ?? 0), first), most);
-    this.#resting.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });
+    this.#backoffs.set(nodeId, { milliseconds, begunAt, until: begunAt + milliseconds });
   }
 }
 
 /** Whether the error only means that the node did not respond. */
-export function isSilence(error: unknown): boolean {
+export function isUnreachable(error: unknown): boolean {
   const code = errorCode(error);
   return error instanceof CairnError && (code === 'unavailable' || code === 'timeout');
 }

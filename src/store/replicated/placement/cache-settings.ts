@@ -16,7 +16,7 @@ export function cacheCapabilities(keepSeconds: number | undefined): readonly str
   return keepSeconds === undefined ? [] : [`${prefix}${keepSeconds}`];
 }
 
-export interface TermsDeps {
+export interface CacheSettingsDeps {
   readonly self: string;
   readonly keepSeconds: number | undefined;
   readonly nodes: Pick<Nodes, 'list' | 'onChange'>;
@@ -30,26 +30,27 @@ export interface TermsDeps {
  * stopped nodes may still be registered as online with their old settings, so this waits until they rejoin or are
  * marked offline.
  */
-export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: TermsDeps): Promise<void> {
-  const [own] = cacheCapabilities(keepSeconds);
-  const others = () => nodes.list().filter((node) => node.nodeId !== self && node.isOnline && termsOf(node) !== own);
+export async function refuseOtherTerms({ self, keepSeconds, nodes, known, clock }: CacheSettingsDeps): Promise<void> {
+  const [local] = cacheCapabilities(keepSeconds);
+  const others = () =>
+    nodes.list().filter((node) => node.nodeId !== self && node.isOnline && cacheSettingOf(node) !== local);
   while (others().length > 0) {
     const alive = (await known()).filter(({ heartbeat }) => heartbeat !== undefined).map(({ nodeId }) => nodeId);
     // A node's new registration may become visible slightly later than its heartbeat.
     const isAgreed = () => others().length === 0;
     await untilTrue(isAgreed, (listener) => nodes.onChange(listener), clock, limits.placementLagMilliseconds);
     const other = others().find(({ nodeId }) => alive.includes(nodeId));
-    if (other !== undefined) throw otherTerms(other);
+    if (other !== undefined) throw mismatchError(other);
   }
 }
 
-function termsOf({ capabilities }: Pick<ClusterNode, 'capabilities'>): string | undefined {
+function cacheSettingOf({ capabilities }: Pick<ClusterNode, 'capabilities'>): string | undefined {
   return capabilities.find((name) => name.startsWith(prefix));
 }
 
-function otherTerms(node: Pick<ClusterNode, 'nodeId' | 'capabilities'>): CairnError {
-  const terms = termsOf(node);
-  const theirs = terms === undefined ? 'is not a cache' : `is a cache with --keep ${terms.slice(prefix.length)}s`;
+function mismatchError(node: Pick<ClusterNode, 'nodeId' | 'capabilities'>): CairnError {
+  const setting = cacheSettingOf(node);
+  const theirs = setting === undefined ? 'is not a cache' : `is a cache with --keep ${setting.slice(prefix.length)}s`;
   return new CairnError(
     'failed_precondition',
     `${node.nodeId} ${theirs}: start all servers of a cluster with --max-size and the same --keep, or all without`,

@@ -12,13 +12,13 @@ export const writesTombstones = 'writes-tombstones';
 
 /** Nodes without the datanode role store blobs only if no node has that role. `now` is in milliseconds of Unix time. */
 export function dataNodes(nodes: readonly ClusterNode[], now: number): DataNode[] {
-  const isMeant = ({ roles }: ClusterNode) => roles.includes('datanode');
-  const someAreMeant = nodes.some(isMeant);
+  const isDataNode = ({ roles }: ClusterNode) => roles.includes('datanode');
+  const hasDataNodes = nodes.some(isDataNode);
   return nodes.map((node) => ({
     nodeId: node.nodeId,
     zone: node.zone,
     weight: Math.max(1, node.capacityBytes),
-    use: someAreMeant && !isMeant(node) ? 'excluded' : useOf(node, now),
+    use: hasDataNodes && !isDataNode(node) ? 'excluded' : useOf(node, now),
   }));
 }
 

@@ -28,18 +28,18 @@ export class FollowedMap implements ClusterMap {
   readonly #deps: FollowedMapDeps;
   #placement = noPlacement;
   #placementRevision = 0;
-  #behind: GroupsByNode = new Map();
+  #behind: PartitionsByNode = new Map();
   #reports: readonly MoveReport[] = [];
-  #reported: GroupsByNode = new Map();
+  #reported: PartitionsByNode = new Map();
   /** The rows have changed since `#read` decoded them. */
-  #isStale = true;
+  #needsRead = true;
   readonly #listeners = new Listeners();
   readonly #stopFollowing: readonly (() => void)[];
 
   constructor(deps: FollowedMapDeps) {
     this.#deps = deps;
     const changed = () => {
-      this.#isStale = true;
+      this.#needsRead = true;
       this.#listeners.emit();
     };
     this.#stopFollowing = [deps.rows.onChange(changed), deps.nodes.onChange(changed)];
@@ -126,8 +126,8 @@ export class FollowedMap implements ClusterMap {
   }
 
   #read(): void {
-    if (!this.#isStale) return;
-    this.#isStale = false;
+    if (!this.#needsRead) return;
+    this.#needsRead = false;
     const { rows } = this.#deps;
     const row = rows.get(placementKey);
     if (row !== undefined && row.revision !== this.#placementRevision) {
@@ -140,9 +140,9 @@ export class FollowedMap implements ClusterMap {
   }
 }
 
-type GroupsByNode = ReadonlyMap<string, ReadonlySet<number>>;
+type PartitionsByNode = ReadonlyMap<string, ReadonlySet<number>>;
 
-function byNode(all: readonly { readonly nodeId: string; readonly group: number }[]): GroupsByNode {
+function byNode(all: readonly { readonly nodeId: string; readonly group: number }[]): PartitionsByNode {
   const groups = new Map<string, Set<number>>();
   for (const { nodeId, group } of all) {
     const known = groups.get(nodeId);

@@ -7,7 +7,7 @@ import type { KvStore, Operation } from '../../../meta/kv.js';
 import { TxnWriter } from '../../../meta/txn-writer.js';
 import { movedPrefix } from './move-reports.js';
 import { decodePlacement, encodePlacement, type Placement, placementKey } from './placement.js';
-import { behindKey, behindPrefix, missedAgain } from './stale-marks.js';
+import { behindKey, behindPrefix, unclaimedMark } from './stale-marks.js';
 
 const storesPrefix = 'cluster/stores/';
 
@@ -41,7 +41,7 @@ export async function demoteStore(kv: Pick<KvStore, 'get' | 'txn'>, nodeId: stri
     const marks = new TxnWriter(kv);
     for (const [group, { replicas, joining, leaving }] of groups.entries()) {
       if (![...replicas, ...joining, ...leaving].includes(nodeId)) continue;
-      await marks.add({ kind: 'put', key: textKey(behindKey({ nodeId, group })), value: missedAgain });
+      await marks.add({ kind: 'put', key: textKey(behindKey({ nodeId, group })), value: unclaimedMark });
     }
     await marks.end();
     const demoted = groups.map((group) => {

@@ -6,10 +6,10 @@
 // reports of finished backfills and hand-offs.
 
 import type { Placement } from './placement.js';
-import { type Holder, neighboursOf, PlacementDraft } from './placement-draft.js';
-import { canSplit, splitGroups } from './placement-size.js';
+import { type DraftNode, neighboursOf, PlacementDraft } from './placement-draft.js';
+import { canSplit, splitPartitions } from './placement-size.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
-import { settleGroup, urgencyToReplace } from './settle-partition.js';
+import { settlePartition, urgencyToReplace } from './settle-partition.js';
 
 /** Returns the same object if there is nothing to do but wait for the nodes. */
 export function nextPlacement(placement: Placement, aims: PlacementTarget): Placement {
@@ -17,19 +17,19 @@ export function nextPlacement(placement: Placement, aims: PlacementTarget): Plac
   if (copies === 0) return placement;
   const nodes = new Map(aims.nodes.map((node) => [node.nodeId, node]));
   const groups = placement.groups.map((group, index) =>
-    settleGroup(group, { nodes, copies, isBehind: (nodeId) => aims.isBehind(nodeId, index) }),
+    settlePartition(group, { nodes, copies, isBehind: (nodeId) => aims.isBehind(nodeId, index) }),
   );
   const draft = new PlacementDraft(groups, copies, aims);
-  if (!addCopies(draft, copies)) {
+  if (!addReplicas(draft, copies)) {
     spreadOverZones(draft, copies);
     evenOut(draft, copies);
   }
   if (draft.groups.some((group, i) => group !== placement.groups[i])) return { ...placement, groups: draft.groups };
-  return canSplit(placement, aims) ? splitGroups(placement) : placement;
+  return canSplit(placement, aims) ? splitPartitions(placement) : placement;
 }
 
 /** Assigns backfills to under-replicated partitions, worst first. Returns whether any of them is being backfilled. */
-function addCopies(draft: PlacementDraft, copies: number): boolean {
+function addReplicas(draft: PlacementDraft, copies: number): boolean {
   const lacking = draft.groups
     .map((_, index) => ({ index, urgencies: draft.replicas(index).map(urgencyToReplace) }))
     .filter(({ urgencies }) => urgencies.filter((urgency) => urgency === 0).length < copies)
@@ -37,12 +37,12 @@ function addCopies(draft: PlacementDraft, copies: number): boolean {
     .sort((a, b) => a.alive - b.alive);
   let areMade = false;
   for (const { index } of lacking) {
-    if (!draft.canBeFilled(index)) continue;
-    if (!draft.isFilling(index)) {
-      const holder = draft.nextFor(index, draft.seats(index).filter(keepsItsPlace));
+    if (!draft.canBeBackfilled(index)) continue;
+    if (!draft.isBackfilling(index)) {
+      const holder = draft.nextFor(index, draft.seats(index).filter(remainsReplica));
       if (holder !== undefined) draft.join(index, holder);
     }
-    areMade ||= draft.isFilling(index);
+    areMade ||= draft.isBackfilling(index);
   }
   return areMade;
 }
@@ -50,11 +50,11 @@ function addCopies(draft: PlacementDraft, copies: number): boolean {
 /** Moves replicas to zones that have fewer replicas of the same partition. */
 function spreadOverZones(draft: PlacementDraft, copies: number): void {
   const findZones = () => {
-    const free = draft.holders.filter((holder) => draft.hasTime(holder) && !draft.isLoaded(holder));
+    const free = draft.holders.filter((holder) => draft.canBackfill(holder) && !draft.isLoaded(holder));
     return [...new Set(free.map(({ zone }) => zone))];
   };
   let zones = findZones();
-  for (const index of completeGroups(draft, copies)) {
+  for (const index of completePartitions(draft, copies)) {
     const seats = draft.seats(index);
     const crowded = seats.filter((holder) => holder.use === 'open' && neighboursOf(holder, seats) > 1);
     if (crowded.length === 0) continue;
@@ -75,16 +75,16 @@ function spreadOverZones(draft: PlacementDraft, copies: number): void {
 
 /** Moves partitions from the fullest nodes to the emptiest while that improves the balance. */
 function evenOut(draft: PlacementDraft, copies: number): void {
-  const groups = completeGroups(draft, copies);
+  const groups = completePartitions(draft, copies);
   // Once `replicationFactor` nodes of a zone have found nothing to take, the fuller nodes in that zone will find
   // nothing either: the failed nodes cannot all have been replicas of the partition already.
   const failures = new Map<string, number>();
-  const failed = new Set<Holder>();
+  const failed = new Set<DraftNode>();
   for (;;) {
     const fullest = Math.max(...draft.holders.filter(({ use }) => use === 'open').map((holder) => fullness(holder)));
     const takers = draft.holders.filter(
       (holder) =>
-        draft.hasTime(holder) &&
+        draft.canBackfill(holder) &&
         fullnessWithOneMore(holder) < fullest &&
         !failed.has(holder) &&
         (failures.get(holder.zone) ?? 0) < copies,
@@ -100,8 +100,8 @@ function evenOut(draft: PlacementDraft, copies: number): void {
 }
 
 /** Gives `taker` a partition from the fullest possible node, without reducing its spread over zones. */
-function takePartition(draft: PlacementDraft, groups: readonly number[], taker: Holder, fullest: number): boolean {
-  let best: { readonly index: number; readonly leaver: Holder } | undefined;
+function takePartition(draft: PlacementDraft, groups: readonly number[], taker: DraftNode, fullest: number): boolean {
+  let best: { readonly index: number; readonly leaver: DraftNode } | undefined;
   let most = fullnessWithOneMore(taker);
   // Each node starts at a different offset, or all new nodes would get the same partitions.
   const start = Math.abs(taker.seed + taker.groups) % groups.length;
@@ -110,7 +110,7 @@ function takePartition(draft: PlacementDraft, groups: readonly number[], taker: 
     const seats = draft.seats(index);
     for (const leaver of seats) {
       if (leaver.use !== 'open' || fullness(leaver) <= most) continue;
-      if (draft.isFilling(index) || draft.isNamed(taker, index)) continue;
+      if (draft.isBackfilling(index) || draft.isNamed(taker, index)) continue;
       const staying = seats.filter((holder) => holder !== leaver);
       if (neighboursOf(taker, staying) > neighboursOf(leaver, staying)) continue;
       best = { index, leaver };
@@ -122,14 +122,14 @@ function takePartition(draft: PlacementDraft, groups: readonly number[], taker: 
 }
 
 /** The partitions that are fully replicated and not moving. */
-function completeGroups(draft: PlacementDraft, copies: number): readonly number[] {
+function completePartitions(draft: PlacementDraft, copies: number): readonly number[] {
   return [...draft.groups.keys()].filter(
     (index) =>
-      !draft.isFilling(index) && draft.seats(index).length === copies && draft.seats(index).every(keepsItsPlace),
+      !draft.isBackfilling(index) && draft.seats(index).length === copies && draft.seats(index).every(remainsReplica),
   );
 }
 
-function keepsItsPlace(holder: Holder): boolean {
+function remainsReplica(holder: DraftNode): boolean {
   return urgencyToReplace(holder) === 0;
 }
 
@@ -138,10 +138,10 @@ function keepsItsPlace(holder: Holder): boolean {
  * full than its old node was. This is Webster's apportionment method, which brings every node as close to its share as
  * whole partitions allow.
  */
-function fullness({ groups, weight }: Holder): number {
+function fullness({ groups, weight }: DraftNode): number {
   return (groups - 0.5) / weight;
 }
 
-function fullnessWithOneMore({ groups, weight }: Holder): number {
+function fullnessWithOneMore({ groups, weight }: DraftNode): number {
   return (groups + 0.5) / weight;
 }

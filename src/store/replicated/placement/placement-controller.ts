@@ -11,8 +11,8 @@ import { nextPlacement } from './next-placement.js';
 import { encodePlacement, type Placement, type PlacementGroup, placementKey } from './placement.js';
 import { firstPlacement, withFilled, withLeft } from './placement-events.js';
 import type { PlacementTarget } from './placement-target.js';
-import { mustBeWhole } from './settle-partition.js';
-import { behindKey, behindPrefix, type Missed, missedAgain } from './stale-marks.js';
+import { mustBeCurrent } from './settle-partition.js';
+import { behindKey, behindPrefix, type PartitionReplica, unclaimedMark } from './stale-marks.js';
 
 /** The input of one step. */
 export interface PlacementState {
@@ -42,7 +42,7 @@ export class PlacementController {
   readonly #deps: PlacementControllerDeps;
   #cancel = () => {};
   #working: Promise<void> | undefined;
-  #isInTrouble = false;
+  #isFailing = false;
   #isClosed = false;
 
   constructor(deps: PlacementControllerDeps) {
@@ -55,12 +55,12 @@ export class PlacementController {
     this.#cancel();
     this.#working = this.#step()
       .then((isChanged) => {
-        this.#isInTrouble = false;
+        this.#isFailing = false;
         return isChanged;
       })
       .catch((error: unknown) => {
-        if (!this.#isInTrouble) this.#deps.onFailed(error);
-        this.#isInTrouble = true;
+        if (!this.#isFailing) this.#deps.onFailed(error);
+        this.#isFailing = true;
         return false;
       })
       .then((isChanged) => {
@@ -93,7 +93,7 @@ export class PlacementController {
     const reports = now.reports.filter(isDue).slice(0, limits.moveReportsPerChangeCountMax);
     const reported = after(now, reports);
     const wanted = row === undefined ? firstPlacement(aims, holders) : nextPlacement(reported, aims);
-    const { placement, joins, losses, whole } = withFewMoves(reported, wanted);
+    const { placement, joins, losses, whole: current } = withFewMoves(reported, wanted);
     if (placement === now.placement && reports.length === 0) return false;
     const key = textKey(placementKey);
     const deletion = (name: string): Operation => ({ kind: 'delete', range: { start: textKey(name) } });
@@ -102,9 +102,9 @@ export class PlacementController {
     const operations = new Map<string, Operation>();
     for (const report of reports) operations.set(movedKey(report), deletion(movedKey(report)));
     for (const report of left) operations.set(behindKey(report), deletion(behindKey(report)));
-    const missed = ({ nodeId, group }: Missed) => {
+    const missed = ({ nodeId, group }: PartitionReplica) => {
       const name = behindKey({ nodeId, group });
-      operations.set(name, { kind: 'put', key: textKey(name), value: missedAgain });
+      operations.set(name, { kind: 'put', key: textKey(name), value: unclaimedMark });
     };
     // A node outside the partition has not received its deletes.
     for (const report of reports) if (report.outcome === 'stray' && !isNamed(now.placement, report)) missed(report);
@@ -124,7 +124,7 @@ export class PlacementController {
     const { succeeded } = await kv.txn({
       compares: [
         ...[compare(), unchanged(key, row)],
-        ...[...filled, ...whole].map((replica) => absent(textKey(behindKey(replica)))),
+        ...[...filled, ...current].map((replica) => absent(textKey(behindKey(replica)))),
       ],
       success: [
         ...(placement === now.placement ? [] : [{ kind: 'put', key, value: encodePlacement(placement) } as const]),
@@ -162,41 +162,41 @@ function withStray(placement: Placement, index: number, nodeId: string): Placeme
   return { ...placement, groups: placement.groups.with(index, { ...group, leaving: [...group.leaving, nodeId] }) };
 }
 
-function isNamed({ groups }: Placement, { nodeId, group }: Missed): boolean {
+function isNamed({ groups }: Placement, { nodeId, group }: PartitionReplica): boolean {
   const { replicas = [], joining = [], leaving = [] } = groups[group] ?? {};
   return [...replicas, ...joining, ...leaving].includes(nodeId);
 }
 
 interface Moves {
   readonly placement: Placement;
-  readonly joins: readonly Missed[];
+  readonly joins: readonly PartitionReplica[];
   /** Replicas that were replaced, and are now leaving. */
-  readonly losses: readonly Missed[];
+  readonly losses: readonly PartitionReplica[];
   /** Replicas that must not be stale for the partition to shrink safely. */
-  readonly whole: readonly Missed[];
+  readonly whole: readonly PartitionReplica[];
 }
 
 /** Postpones the partitions whose changes do not fit into one transaction. Partitions change independently. */
 function withFewMoves(before: Placement, wanted: Placement): Moves {
-  const joins: Missed[] = [];
-  const losses: Missed[] = [];
-  const whole: Missed[] = [];
-  if (before.bits !== wanted.bits) return { placement: wanted, joins, losses, whole };
+  const joins: PartitionReplica[] = [];
+  const losses: PartitionReplica[] = [];
+  const current: PartitionReplica[] = [];
+  if (before.bits !== wanted.bits) return { placement: wanted, joins, losses, whole: current };
   let isChanged = false;
   const groups = wanted.groups.map((group, index) => {
     const was = before.groups[index]!;
     if (group === was) return group;
     const coming = group.joining.filter((nodeId) => !was.joining.includes(nodeId));
     const replaced = group.leaving.filter((nodeId) => was.replicas.includes(nodeId));
-    const staying = mustBeWhole(was.replicas.length, group.replicas.length) ? group.replicas : [];
-    const movesCount = [joins, losses, whole, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
+    const staying = mustBeCurrent(was.replicas.length, group.replicas.length) ? group.replicas : [];
+    const movesCount = [joins, losses, current, coming, replaced, staying].reduce((sum, { length }) => sum + length, 0);
     if (movesCount > limits.joinsPerChangeCountMax) return was;
-    const inGroup = (nodeId: string): Missed => ({ nodeId, group: index });
-    joins.push(...coming.map(inGroup));
-    losses.push(...replaced.map(inGroup));
-    whole.push(...staying.map(inGroup));
+    const inPartition = (nodeId: string): PartitionReplica => ({ nodeId, group: index });
+    joins.push(...coming.map(inPartition));
+    losses.push(...replaced.map(inPartition));
+    current.push(...staying.map(inPartition));
     isChanged = true;
     return group;
   });
-  return { placement: isChanged ? { ...wanted, groups } : before, joins, losses, whole };
+  return { placement: isChanged ? { ...wanted, groups } : before, joins, losses, whole: current };
 }

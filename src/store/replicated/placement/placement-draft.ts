@@ -12,19 +12,19 @@ import { urgencyToReplace } from './settle-partition.js';
  */
 const overloadMax = 2;
 
-export interface Holder extends DataNode {
+export interface DraftNode extends DataNode {
   readonly seed: number;
   /** The number of partitions that the node has or is backfilling, except those in which it is being replaced. */
   readonly groups: number;
   /** The number of partitions that the node is backfilling. */
-  readonly fills: number;
+  readonly backfills: number;
 }
 
-type Counted = { -readonly [Key in keyof Holder]: Holder[Key] };
+type Counted = { -readonly [Key in keyof DraftNode]: DraftNode[Key] };
 
 export class PlacementDraft {
   /** In a pseudo-random order that is independent of zones and of when nodes joined. */
-  readonly holders: readonly Holder[];
+  readonly holders: readonly DraftNode[];
   readonly #groups: PlacementGroup[];
   readonly #byName: ReadonlyMap<string, Counted>;
   /** The replicas of each partition once the current moves have finished. */
@@ -35,7 +35,7 @@ export class PlacementDraft {
   readonly #share: number;
 
   constructor(groups: readonly PlacementGroup[], copies: number, aims: PlacementTarget) {
-    const holders = aims.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), groups: 0, fills: 0 }));
+    const holders = aims.nodes.map((node) => ({ ...node, seed: nameSeed(node.nodeId), groups: 0, backfills: 0 }));
     // The result must not depend on the input order, or on how the nodes are numbered.
     holders.sort((a, b) => a.seed - b.seed || (a.nodeId < b.nodeId ? -1 : 1));
     this.holders = holders;
@@ -54,37 +54,37 @@ export class PlacementDraft {
   }
 
   /** The partition's replicas once the current moves have finished. */
-  seats(index: number): readonly Holder[] {
+  seats(index: number): readonly DraftNode[] {
     return this.#seats[index]!;
   }
 
   /** The partition's current replicas; undefined for a node that is not registered. */
-  replicas(index: number): readonly (Holder | undefined)[] {
+  replicas(index: number): readonly (DraftNode | undefined)[] {
     return this.#groups[index]!.replicas.map((nodeId) => this.#byName.get(nodeId));
   }
 
-  isFilling(index: number): boolean {
+  isBackfilling(index: number): boolean {
     return this.#groups[index]!.joining.length > 0;
   }
 
   /** Whether the node is a replica of the partition, or is joining or leaving it. */
-  isNamed({ nodeId }: Holder, index: number): boolean {
+  isNamed({ nodeId }: DraftNode, index: number): boolean {
     const { replicas, joining, leaving } = this.#groups[index]!;
     return replicas.includes(nodeId) || joining.includes(nodeId) || leaving.includes(nodeId);
   }
 
   /** Whether the node can start another backfill. */
-  hasTime({ use, fills }: Holder): boolean {
-    return use === 'open' && fills < this.#aims.fillsPerNodeMax;
+  canBackfill({ use, backfills }: DraftNode): boolean {
+    return use === 'open' && backfills < this.#aims.fillsPerNodeMax;
   }
 
   /** Whether one more partition would exceed `overloadMax`. */
-  isLoaded({ groups, weight }: Holder): boolean {
+  isLoaded({ groups, weight }: DraftNode): boolean {
     return groups + 1 > Math.ceil(overloadMax * this.#share * weight);
   }
 
   /** Whether the replicas that are not lost have all of the partition's data between them. */
-  canBeFilled(index: number): boolean {
+  canBeBackfilled(index: number): boolean {
     const group = this.#groups[index]!;
     const there = group.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
     return there.length >= majority(group) || there.some((nodeId) => !this.#aims.isBehind(nodeId, index));
@@ -94,11 +94,11 @@ export class PlacementDraft {
    * Chooses the node that joins the `staying` replicas. Among nodes that are not overloaded it prefers the least used
    * zone, then a node below its share, and breaks ties by rendezvous hashing.
    */
-  nextFor(index: number, staying: readonly Holder[], among = this.holders): Holder | undefined {
-    let best: Holder | undefined;
+  nextFor(index: number, staying: readonly DraftNode[], among = this.holders): DraftNode | undefined {
+    let best: DraftNode | undefined;
     let least = { load: 0, neighbours: 0, excess: 0, drawn: 0 };
     for (const holder of among) {
-      if (!this.hasTime(holder) || this.isNamed(holder, index)) continue;
+      if (!this.canBackfill(holder) || this.isNamed(holder, index)) continue;
       const load = this.isLoaded(holder) ? 1 : 0;
       const neighbours = neighboursOf(holder, staying);
       const excess = Math.max(1, (holder.groups + 1) / (this.#share * holder.weight));
@@ -113,7 +113,7 @@ export class PlacementDraft {
   }
 
   /** Starts a backfill on the node. If `instead` is given, the node will replace it. */
-  join(index: number, { nodeId }: Holder, instead?: Holder): void {
+  join(index: number, { nodeId }: DraftNode, instead?: DraftNode): void {
     const group = this.#groups[index]!;
     const others = group.replicas.filter((replica) => replica !== instead?.nodeId);
     const replicas = instead === undefined ? others : [...others, instead.nodeId];
@@ -121,7 +121,7 @@ export class PlacementDraft {
   }
 
   /** Makes the node a replica of an empty partition, without a backfill. */
-  add(index: number, { nodeId }: Holder): void {
+  add(index: number, { nodeId }: DraftNode): void {
     const group = this.#groups[index]!;
     this.#change(index, { ...group, replicas: [...group.replicas, nodeId] });
   }
@@ -141,8 +141,8 @@ export class PlacementDraft {
   #count(index: number, by: 1 | -1): void {
     for (const holder of this.#seats[index]!) holder.groups += by;
     const { joining } = this.#groups[index]!;
-    if (joining.length === 0 || !this.canBeFilled(index)) return;
-    for (const nodeId of joining) this.#byName.get(nodeId)!.fills += by;
+    if (joining.length === 0 || !this.canBeBackfilled(index)) return;
+    for (const nodeId of joining) this.#byName.get(nodeId)!.backfills += by;
   }
 }
 

@@ -47,7 +47,7 @@ export function firstPlacement(aims: PlacementTarget, holders: readonly string[]
  * replaces. The result may be committed only while the node is not marked stale in the partition.
  */
 export function withFilled(placement: Placement, index: number, nodeId: string): Placement {
-  return withGroup(placement, index, ({ replicas, joining, leaving }) =>
+  return withPartition(placement, index, ({ replicas, joining, leaving }) =>
     joining.includes(nodeId)
       ? { replicas: [nodeId, ...replicas], joining: joining.filter((other) => other !== nodeId), leaving }
       : undefined,
@@ -56,14 +56,14 @@ export function withFilled(placement: Placement, index: number, nodeId: string):
 
 /** Removes a leaving node that has finished its hand-off. */
 export function withLeft(placement: Placement, index: number, nodeId: string): Placement {
-  return withGroup(placement, index, (group) =>
+  return withPartition(placement, index, (group) =>
     group.leaving.includes(nodeId)
       ? { ...group, leaving: group.leaving.filter((other) => other !== nodeId) }
       : undefined,
   );
 }
 
-function withGroup(
+function withPartition(
   placement: Placement,
   index: number,
   change: (group: PlacementGroup) => PlacementGroup | undefined,

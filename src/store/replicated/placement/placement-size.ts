@@ -5,7 +5,7 @@ import type { Placement } from './placement.js';
 import { type PlacementTarget, possibleReplicas } from './placement-target.js';
 
 /** The minimum average number of partitions per node, until `bitsMax` is reached. */
-const groupsPerNodeMin = 32;
+const partitionsPerNodeMin = 32;
 /** Each backfill queries the other nodes several times, and joining a small cluster should take only seconds. */
 const bitsMin = 6;
 const bitsMax = 16;
@@ -13,7 +13,7 @@ const bitsMax = 16;
 /** The `bits` that suit the number of nodes. */
 export function wantedBits(aims: Pick<PlacementTarget, 'nodes' | 'copies' | 'bits'>): number {
   if (aims.bits !== undefined) return aims.bits;
-  const groups = (aims.nodes.length * groupsPerNodeMin) / Math.max(1, possibleReplicas(aims));
+  const groups = (aims.nodes.length * partitionsPerNodeMin) / Math.max(1, possibleReplicas(aims));
   return Math.min(Math.max(Math.ceil(Math.log2(groups)), bitsMin), bitsMax);
 }
 
@@ -32,6 +32,6 @@ export function canSplit({ bits, groups }: Placement, aims: PlacementTarget): bo
 }
 
 /** Splits every partition into two halves on the same nodes. */
-export function splitGroups({ bits, groups }: Placement): Placement {
+export function splitPartitions({ bits, groups }: Placement): Placement {
   return { bits: bits + 1, groups: groups.flatMap((group) => [group, group]) };
 }

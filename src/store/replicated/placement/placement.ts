@@ -24,6 +24,8 @@ export interface Placement {
 }
 
 export const placementKey = 'cluster/placement';
+/** The stored row calls the partitions by this name. */
+const partitionsField = 'groups';
 
 /** The index of the blob's partition. */
 export function partitionOf({ bits }: Pick<Placement, 'bits'>, hash: BlobHash): number {
@@ -41,7 +43,10 @@ export function lastBefore({ bits }: Pick<Placement, 'bits'>, group: number): Bl
 }
 
 /** The last hash of the partition that contains the successor of `hash`; undefined if that is the last partition. */
-export function endBehind(placement: Pick<Placement, 'bits'>, hash: BlobHash | undefined): BlobHash | undefined {
+export function partitionEndAfter(
+  placement: Pick<Placement, 'bits'>,
+  hash: BlobHash | undefined,
+): BlobHash | undefined {
   let next = hash === undefined ? 1 : partitionOf(placement, hash) + 1;
   if (hash !== undefined && hashesEqual(hash, lastBefore(placement, next)!)) next++;
   return next < 2 ** placement.bits ? lastBefore(placement, next) : undefined;
@@ -53,7 +58,7 @@ export function majority({ replicas }: Pick<PlacementGroup, 'replicas'>): number
 }
 
 /** The quorum for a writer that may ask for more than a majority. `failed_precondition` if there are fewer replicas. */
-export function copiesNeeded(
+export function quorumSize(
   group: Pick<PlacementGroup, 'replicas'>,
   wanted: { readonly copiesMin?: number | undefined },
 ): number {
@@ -70,12 +75,12 @@ export function encodePlacement({ bits, groups }: Placement): Uint8Array {
     map.set(name, number);
     return number;
   };
-  const groupKinds = groups.map(({ replicas, joining, leaving }) => {
+  const partitionKinds = groups.map(({ replicas, joining, leaving }) => {
     const numbers = [replicas, joining, leaving].map((names) => names.map((name) => numbered(nodes, name)));
     return numbered(kinds, JSON.stringify(numbers));
   });
   const row = { version: 1, bits, nodes: [...nodes.keys()], kinds: [...kinds.keys()].map((text) => JSON.parse(text)) };
-  return encodeJsonRow({ ...row, groups: groupKinds });
+  return encodeJsonRow({ ...row, [partitionsField]: partitionKinds });
 }
 
 /** Throws `corrupt` for an invalid row. */
@@ -86,9 +91,9 @@ export function decodePlacement(value: Uint8Array): Placement {
     readonly nodes: readonly string[];
     /** Replicas, joining and leaving nodes. */
     readonly kinds: readonly (readonly [number[], number[], number[]])[];
-    readonly groups: readonly number[];
+    readonly [partitionsField]: readonly number[];
   };
-  if (row.version !== 1 || row.groups.length !== 2 ** row.bits) {
+  if (row.version !== 1 || row[partitionsField].length !== 2 ** row.bits) {
     throw new CairnError('corrupt', 'cannot decode the placement of replicas');
   }
   const named = (numbers: readonly number[]) => numbers.map((number) => row.nodes[number]!);
@@ -97,5 +102,5 @@ export function decodePlacement(value: Uint8Array): Placement {
     joining: named(joining),
     leaving: named(leaving),
   }));
-  return { bits: row.bits, groups: row.groups.map((kind) => kinds[kind]!) };
+  return { bits: row.bits, groups: row[partitionsField].map((kind) => kinds[kind]!) };
 }

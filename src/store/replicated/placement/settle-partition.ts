@@ -4,7 +4,7 @@
 import type { PlacementGroup } from './placement.js';
 import type { DataNode } from './placement-target.js';
 
-export interface GroupAims {
+export interface PartitionTarget {
   readonly nodes: ReadonlyMap<string, Pick<DataNode, 'use'>>;
   /** At least 1. */
   readonly copies: number;
@@ -12,7 +12,7 @@ export interface GroupAims {
 }
 
 /** Sorts the replicas so that those to be replaced come last. Returns the same object if nothing changes. */
-export function settleGroup(group: PlacementGroup, aims: GroupAims): PlacementGroup {
+export function settlePartition(group: PlacementGroup, aims: PartitionTarget): PlacementGroup {
   const { nodes, copies } = aims;
   const rank = (nodeId: string) => urgencyToReplace(nodes.get(nodeId));
   const ordered = [...group.replicas].sort((a, b) => rank(a) - rank(b));
@@ -34,18 +34,18 @@ export function urgencyToReplace(node: Pick<DataNode, 'use'> | undefined): numbe
   return { open: 0, kept: 0, draining: 1, excluded: 1, lost: 2 }[node.use];
 }
 
-function countThatStays(replicas: readonly string[], wanted: number, { isBehind }: GroupAims): number {
+function countThatStays(replicas: readonly string[], wanted: number, { isBehind }: PartitionTarget): number {
   const { length } = replicas;
   if (length <= wanted) return length;
-  if (!mustBeWhole(length, wanted) || !replicas.slice(0, wanted).some(isBehind)) return wanted;
-  return mustBeWhole(length, length - 1) ? length : length - 1;
+  if (!mustBeCurrent(length, wanted) || !replicas.slice(0, wanted).some(isBehind)) return wanted;
+  return mustBeCurrent(length, length - 1) ? length : length - 1;
 }
 
 /**
  * Whether shrinking from `count` to `left` replicas requires that none of the remaining ones is stale. An even count
  * can always shrink by one: a majority minus that node is still a majority of the rest.
  */
-export function mustBeWhole(count: number, left: number): boolean {
+export function mustBeCurrent(count: number, left: number): boolean {
   return left < count && !(count % 2 === 0 && left === count - 1);
 }
 

@@ -12,12 +12,12 @@ import { limits } from '../../../base/limits.js';
 import type { FollowedRows } from '../../../meta/followed-rows.js';
 import { textKey } from '../../../meta/keys.js';
 import type { Compare, KvStore } from '../../../meta/kv.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from './cluster-map.js';
 import { encodeOutcome, movedKey } from './move-reports.js';
 import { decodePlacement, placementKey } from './placement.js';
 
-export interface Missed {
+export interface PartitionReplica {
   readonly nodeId: string;
   readonly group: number;
 }
@@ -31,14 +31,14 @@ export interface StaleMarksDeps {
 export const behindPrefix = 'cluster/behind/';
 
 /** The value of a mark that no backfill has claimed. */
-export const missedAgain: Uint8Array = new Uint8Array(0);
+export const unclaimedMark: Uint8Array = new Uint8Array(0);
 
 export class StaleMarks {
   readonly #kv: Pick<KvStore, 'txn'>;
   readonly #map: Pick<ClusterMap, 'placementRevision' | 'onChange'>;
   readonly #clock: Pick<Clock, 'after'>;
   /** Marks that arrive during a write form the next batch, and fail with it. */
-  readonly #batcher = new Batcher<() => readonly Missed[], void>({
+  readonly #batcher = new Batcher<() => readonly PartitionReplica[], void>({
     select: (queue) => queue,
     run: async (batch) => {
       await this.#writeAll(batch.map(({ request }) => request));
@@ -56,11 +56,11 @@ export class StaleMarks {
    * Resolves when the marks are durable. `missed` lists the replicas by the current placement, and is called again if
    * the placement changes.
    */
-  async note(missed: () => readonly Missed[]): Promise<void> {
+  async note(missed: () => readonly PartitionReplica[]): Promise<void> {
     if (missed().length > 0) await this.#batcher.add(missed);
   }
 
-  async #writeAll(waiting: readonly (() => readonly Missed[])[]): Promise<void> {
+  async #writeAll(waiting: readonly (() => readonly PartitionReplica[])[]): Promise<void> {
     for (let isDone = false; !isDone; ) {
       const { placementRevision } = this.#map;
       const keys = [...new Set(waiting.flatMap((missed) => missed().map(behindKey)))].map(textKey);
@@ -71,7 +71,7 @@ export class StaleMarks {
         const write = () => this.#write(keys.slice(at, at + countMax), placementRevision);
         // Retry once: the unresponsive replica may also have been the metadata's leader.
         isDone = await write().catch((error: unknown) => {
-          if (!isSilence(error)) throw error;
+          if (!isUnreachable(error)) throw error;
           return write();
         });
       }
@@ -85,50 +85,50 @@ export class StaleMarks {
   /** Returns false if the placement has changed. */
   async #write(keys: readonly Uint8Array[], placementRevision: number): Promise<boolean> {
     const isPlaced: Compare = { key: textKey(placementKey), target: 'revision', is: '=', value: placementRevision };
-    const isNoted = (key: Uint8Array): Compare => ({ key, target: 'value', is: '=', value: missedAgain });
+    const isMarked = (key: Uint8Array): Compare => ({ key, target: 'value', is: '=', value: unclaimedMark });
     // Usually the marks exist already, and nothing has to be written.
-    const found = await this.#kv.txn({ compares: [isPlaced, ...keys.map(isNoted)], success: [] });
+    const found = await this.#kv.txn({ compares: [isPlaced, ...keys.map(isMarked)], success: [] });
     if (found.succeeded) return true;
-    const success = keys.map((key) => ({ kind: 'put', key, value: missedAgain }) as const);
+    const success = keys.map((key) => ({ kind: 'put', key, value: unclaimedMark }) as const);
     return (await this.#kv.txn({ compares: [isPlaced], success })).succeeded;
   }
 
   /**
    * The revision since which the replica is stale; undefined if it is current. Reads the metadata, not the local map.
    */
-  async staleSince(missed: Missed): Promise<number | undefined> {
+  async staleSince(missed: PartitionReplica): Promise<number | undefined> {
     const range = { start: textKey(behindKey(missed)) };
     const [found] = (await this.#kv.txn({ success: [{ kind: 'range', range }] })).results;
     return found?.kind === 'range' ? found.items[0]?.createRevision : undefined;
   }
 
   /** Claims the mark for a backfill with a unique id. */
-  async fillBegins(missed: Missed, fillName: string): Promise<void> {
+  async beginBackfill(missed: PartitionReplica, backfillId: string): Promise<void> {
     const key = textKey(behindKey(missed));
-    await this.#kv.txn({ success: [{ kind: 'put', key, value: textKey(fillName) }] });
+    await this.#kv.txn({ success: [{ kind: 'put', key, value: textKey(backfillId) }] });
   }
 
   /**
    * Removes the mark and, for a joining node, reports the backfill in the same transaction. Returns its revision, or
    * undefined if the node was marked stale again since `beginBackfill`.
    */
-  async fillEnds(missed: Missed, fillName: string, isJoining: boolean): Promise<number | undefined> {
+  async endBackfill(missed: PartitionReplica, backfillId: string, isJoining: boolean): Promise<number | undefined> {
     const key = textKey(behindKey(missed));
     const report = { kind: 'put', key: textKey(movedKey(missed)), value: encodeOutcome('filled') } as const;
     const { succeeded, revision } = await this.#kv.txn({
-      compares: [{ key, target: 'value', is: '=', value: textKey(fillName) }],
+      compares: [{ key, target: 'value', is: '=', value: textKey(backfillId) }],
       success: [{ kind: 'delete', range: { start: key } }, ...(isJoining ? [report] : [])],
     });
     return succeeded ? revision : undefined;
   }
 }
 
-export function behindKey({ nodeId, group }: Missed): string {
+export function behindKey({ nodeId, group }: PartitionReplica): string {
   return `${behindPrefix}${nodeId}/${group}`;
 }
 
 /** Returns undefined for another kind of key. */
-export function missedOfKey(key: Uint8Array): Missed | undefined {
+export function missedOfKey(key: Uint8Array): PartitionReplica | undefined {
   const [, nodeId, group] = /^cluster\/behind\/([^/]+)\/(\d+)$/.exec(Buffer.from(key).toString()) ?? [];
   return nodeId === undefined ? undefined : { nodeId, group: Number(group) };
 }
@@ -137,7 +137,7 @@ export function missedOfKey(key: Uint8Array): Missed | undefined {
 export function countStale(rows: Pick<FollowedRows, 'get' | 'under'>): number {
   const row = rows.get(placementKey);
   const groups = row === undefined ? [] : decodePlacement(row.value).groups;
-  const isKept = ({ nodeId, group }: Missed) => {
+  const isKept = ({ nodeId, group }: PartitionReplica) => {
     const { replicas = [], joining = [] } = groups[group] ?? {};
     return replicas.includes(nodeId) || joining.includes(nodeId);
   };

@@ -60,7 +60,7 @@ export class StoreGeneration {
   readonly #stopping = new AbortController();
   #generation: number;
   #isReplica: boolean;
-  #isInTrouble = false;
+  #isFailing = false;
   #isClosed = false;
   #running: Promise<void> | undefined;
   #writing: Promise<void> = Promise.resolve();
@@ -117,7 +117,7 @@ export class StoreGeneration {
       const count = store.changesCount();
       const isNewReplica = !this.#isReplica && store.isReplica();
       this.#isReplica ||= isNewReplica;
-      await this.#attempt(() => this.#step(count !== counted || isNewReplica || this.#isInTrouble, false));
+      await this.#attempt(() => this.#step(count !== counted || isNewReplica || this.#isFailing, false));
       counted = count;
       await sleep(this.#deps.clock, limits.generationMilliseconds, signal);
     }
@@ -155,10 +155,10 @@ export class StoreGeneration {
   async #attempt(work: () => Promise<void>): Promise<void> {
     try {
       await work();
-      this.#isInTrouble = false;
+      this.#isFailing = false;
     } catch (error) {
-      if (!this.#isInTrouble && !this.#stopping.signal.aborted) this.#deps.onFailed(error);
-      this.#isInTrouble = true;
+      if (!this.#isFailing && !this.#stopping.signal.aborted) this.#deps.onFailed(error);
+      this.#isFailing = true;
     }
   }
 }

@@ -6,14 +6,14 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { tooSlow } from '../peers/node-stores.js';
 
-export interface CopyAttempt<T> {
+export interface NodeCall<T> {
   readonly nodeId: string;
   /** Must settle promptly when the signal aborts. */
   run(signal: AbortSignal): Promise<T>;
 }
 
 /** Results and errors by node id. */
-export interface Copies<T> {
+export interface Outcomes<T> {
   readonly done: ReadonlyMap<string, T>;
   readonly failed: ReadonlyMap<string, unknown>;
 }
@@ -28,12 +28,12 @@ export type Verdict = 'enough' | 'over' | 'open';
 const notNeeded = new CairnError('canceled', 'canceled because the other replicas have decided the outcome');
 
 /** Calls `judge` at the start, and whenever a call has settled while others are pending. Never rejects. */
-export async function gatherCopies<T>(
-  attempts: readonly CopyAttempt<T>[],
-  judge: (copies: Copies<T>) => Verdict,
+export async function awaitQuorum<T>(
+  attempts: readonly NodeCall<T>[],
+  judge: (outcomes: Outcomes<T>) => Verdict,
   clock: Pick<Clock, 'after' | 'monotonic'>,
   signal?: AbortSignal,
-): Promise<Copies<T>> {
+): Promise<Outcomes<T>> {
   const done = new Map<string, T>();
   const failed = new Map<string, unknown>();
   const stopping = new AbortController();
@@ -44,18 +44,18 @@ export async function gatherCopies<T>(
   if (signal?.aborted) stop();
   const began = clock.monotonic();
   let cancel: (() => void) | undefined;
-  const look = () => {
+  const evaluate = () => {
     if (done.size + failed.size === attempts.length) return;
     const verdict = judge({ done, failed });
     if (verdict === 'over') stopping.abort(notNeeded);
     if (verdict !== 'enough' || cancel !== undefined) return;
     // The grace period is as long as the quorum took, within limits.
     const { least, most } = limits.replicaTimeoutMilliseconds;
-    const patience = Math.min(Math.max(clock.monotonic() - began, least), most);
+    const grace = Math.min(Math.max(clock.monotonic() - began, least), most);
     // Wait one more event loop turn: if this process was busy, responses may have arrived meanwhile.
-    cancel = clock.after(patience, () => nextTurn(() => stopping.abort(tooSlow)));
+    cancel = clock.after(grace, () => nextTurn(() => stopping.abort(tooSlow)));
   };
-  look();
+  evaluate();
   await Promise.all(
     attempts.map(async ({ nodeId, run }) => {
       try {
@@ -63,7 +63,7 @@ export async function gatherCopies<T>(
       } catch (error) {
         failed.set(nodeId, error);
       }
-      look();
+      evaluate();
     }),
   );
   cancel?.();

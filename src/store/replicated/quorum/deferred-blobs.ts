@@ -4,11 +4,11 @@
 import type { NamedBlob, WriteResult } from '../../../base/blob-store.js';
 import { CairnError } from '../../../base/errors.js';
 
-const putOff = new CairnError('conflict', 'this blob has moved or is being deleted: send it separately');
+const deferred = new CairnError('conflict', 'this blob has moved or is being deleted: send it separately');
 
 /** Nodes of release 0.1.0 defer the whole batch. */
-export function isPutOff(answer: WriteResult | CairnError): boolean {
-  return answer instanceof CairnError && answer.code === putOff.code;
+export function isDeferred(result: WriteResult | CairnError): boolean {
+  return result instanceof CairnError && result.code === deferred.code;
 }
 
 /** Writes the blobs at the `admitted` indexes, and defers the others. */
@@ -18,8 +18,8 @@ export async function writeAdmitted(
   write: (some: readonly NamedBlob[]) => Promise<(WriteResult | CairnError)[]>,
 ): Promise<(WriteResult | CairnError)[]> {
   if (admitted.length === blobs.length) return write(blobs);
-  const answers = blobs.map((): WriteResult | CairnError => putOff);
+  const results = blobs.map((): WriteResult | CairnError => deferred);
   const written = await write(admitted.map((at) => blobs[at]!));
-  for (const [i, at] of admitted.entries()) answers[at] = written[i]!;
-  return answers;
+  for (const [i, at] of admitted.entries()) results[at] = written[i]!;
+  return results;
 }

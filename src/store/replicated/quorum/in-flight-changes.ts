@@ -2,7 +2,7 @@
 
 import type { BlobHash } from '../../../base/digest.js';
 
-export class ChangesUnderWay {
+export class InFlightChanges {
   readonly #changes = new Set<{ readonly blobs: readonly BlobHash[]; readonly ended: Promise<unknown> }>();
 
   /** Settles with the outcome of `work`. */
@@ -22,8 +22,8 @@ export class ChangesUnderWay {
   }
 
   /** Waits for the changes now in flight that affect a matching blob. */
-  async settled(isMeant: (blob: BlobHash) => boolean): Promise<void> {
-    const meant = [...this.#changes].filter(({ blobs }) => blobs.some(isMeant));
-    await Promise.allSettled(meant.map(({ ended }) => ended));
+  async settled(matches: (blob: BlobHash) => boolean): Promise<void> {
+    const matching = [...this.#changes].filter(({ blobs }) => blobs.some(matches));
+    await Promise.allSettled(matching.map(({ ended }) => ended));
   }
 }

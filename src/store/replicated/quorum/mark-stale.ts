@@ -4,9 +4,9 @@ import type { BlobHash } from '../../../base/digest.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { groupAt, missedBy } from './replica-set.js';
+import { missedBy, partitionAt } from './replica-set.js';
 
-export interface NoteMissedDeps {
+export interface MarkStaleDeps {
   readonly map: Pick<ClusterMap, 'placement'>;
   readonly behind: Pick<StaleMarks, 'note'>;
 }
@@ -21,14 +21,14 @@ export interface Written {
  * Returns for each write whether it may be acknowledged. It may not if the placement has changed so that a majority of
  * the new replicas lacks the blob.
  */
-export async function noteMissed({ map, behind }: NoteMissedDeps, written: readonly Written[]): Promise<boolean[]> {
-  let areOnMost: boolean[] = [];
+export async function markStale({ map, behind }: MarkStaleDeps, written: readonly Written[]): Promise<boolean[]> {
+  let haveQuorum: boolean[] = [];
   await behind.note(() => {
-    areOnMost = written.map(({ hash, done }) => {
-      const { group } = groupAt(map, hash);
+    haveQuorum = written.map(({ hash, done }) => {
+      const { group } = partitionAt(map, hash);
       return group.replicas.filter((nodeId) => done.has(nodeId)).length >= majority(group);
     });
     return written.flatMap(({ hash, done }) => missedBy(map, hash, done, 'write'));
   });
-  return areOnMost;
+  return haveQuorum;
 }

@@ -4,21 +4,21 @@ import type { BlobHash } from '../../../base/digest.js';
 import type { NodeStores } from '../peers/node-stores.js';
 import { type ClusterMap, refuseWhenCutOff } from '../placement/cluster-map.js';
 import { majority, type PlacementGroup, partitionOf } from '../placement/placement.js';
-import type { Missed } from '../placement/stale-marks.js';
-import type { Copies, Verdict } from './await-quorum.js';
+import type { PartitionReplica } from '../placement/stale-marks.js';
+import type { Outcomes, Verdict } from './await-quorum.js';
 import { tooFew } from './write-outcome.js';
 
 interface ChooseNodesDeps {
   readonly map: ClusterMap;
-  readonly nodes: Pick<NodeStores, 'isResting' | 'wake'>;
+  readonly nodes: Pick<NodeStores, 'isBackedOff' | 'endBackoff'>;
 }
 
-export interface GroupNodesDeps extends ChooseNodesDeps {
+export interface ReplicaSetDeps extends ChooseNodesDeps {
   readonly nodes: NodeStores;
 }
 
 /** The blob's partition and its index. */
-export function groupAt(
+export function partitionAt(
   { placement }: Pick<ClusterMap, 'placement'>,
   hash: BlobHash,
 ): { readonly index: number; readonly group: PlacementGroup } {
@@ -32,7 +32,7 @@ export function readersOf({ map, nodes }: ChooseNodesDeps, index: number): strin
   const cost = (nodeId: string) =>
     map.distance(nodeId) +
     (map.isBehind(nodeId, index) || joining.includes(nodeId) ? 4 : 0) +
-    (nodes.isResting(nodeId) ? 8 : 0) +
+    (nodes.isBackedOff(nodeId) ? 8 : 0) +
     (map.isUp(nodeId) ? 0 : 16);
   return [...replicas, ...leaving, ...joining].sort((a, b) => cost(a) - cost(b));
 }
@@ -44,13 +44,13 @@ export function currentReplicasMin(map: Pick<ClusterMap, 'placement' | 'isUp' | 
   return map.placement.groups.reduce((least, group, index) => Math.min(least, countIn(group, index)), Infinity);
 }
 
-export type HidingPlaces = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
+export type QuorumView = Pick<ClusterMap, 'placement' | 'isBehind' | 'withOldBlobs'>;
 
 /**
  * Whether an acknowledged write could exist only on these nodes. A stale leaving node does not count, because it has
  * nothing that the others lack, unless it has pre-existing blobs.
  */
-export function canHide(map: HidingPlaces, index: number, nodeIds: readonly string[]): boolean {
+export function mayHideWrite(map: QuorumView, index: number, nodeIds: readonly string[]): boolean {
   const { replicas, leaving } = map.placement.groups[index]!;
   const mayHaveMore = (nodeId: string) => !map.isBehind(nodeId, index) || map.withOldBlobs.includes(nodeId);
   const holders = nodeIds.filter(
@@ -72,19 +72,19 @@ export function readingOrderOf(deps: ChooseNodesDeps, index: number): ReadingOrd
   const { map } = deps;
   const { leaving } = map.placement.groups[index]!;
   // Pre-existing blobs may exist nowhere else.
-  const isSpared = (nodeId: string) =>
+  const isSkipped = (nodeId: string) =>
     isAway(deps, nodeId) && !(leaving.includes(nodeId) && map.withOldBlobs.includes(nodeId));
   const readers = readersOf(deps, index);
-  const [nearest, ...others] = readers.filter((nodeId) => !isSpared(nodeId));
-  return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSpared) };
+  const [nearest, ...others] = readers.filter((nodeId) => !isSkipped(nodeId));
+  return { nearest: nearest === undefined ? [] : [nearest], others, away: readers.filter(isSkipped) };
 }
 
 function isAway({ map, nodes }: ChooseNodesDeps, nodeId: string): boolean {
-  return !map.isUp(nodeId) || nodes.isResting(nodeId);
+  return !map.isUp(nodeId) || nodes.isBackedOff(nodeId);
 }
 
 /** The verdict once there is a quorum: skips the grace period if all silent nodes are offline or backed off. */
-export function enoughWithout(deps: ChooseNodesDeps, silent: Iterable<string>): Verdict {
+export function verdictWithout(deps: ChooseNodesDeps, silent: Iterable<string>): Verdict {
   return [...silent].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
 }
 
@@ -94,19 +94,19 @@ export function writersOf({ map, nodes }: ChooseNodesDeps, group: PlacementGroup
   const able = [...group.replicas, ...group.joining].filter((nodeId) => map.takesWrites(nodeId));
   const replicasAmong = (some: readonly string[]) => some.filter((nodeId) => group.replicas.includes(nodeId)).length;
   if (replicasAmong(able) < needed) throw tooFew(replicasAmong(able), group, { needed, map });
-  const awake = able.filter((nodeId) => !nodes.isResting(nodeId));
+  const awake = able.filter((nodeId) => !nodes.isBackedOff(nodeId));
   return replicasAmong(awake) < needed ? able : awake;
 }
 
 /** After a failed write, ends the backoff of the replicas that it skipped. Returns whether there were any. */
-export function wakeSpared(
+export function retrySkipped(
   { map, nodes }: ChooseNodesDeps,
   { replicas }: PlacementGroup,
-  { done, failed }: Copies<unknown>,
+  { done, failed }: Outcomes<unknown>,
 ): boolean {
-  const spared = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.takesWrites(nodeId));
-  for (const nodeId of spared) nodes.wake(nodeId);
-  return spared.length > 0;
+  const skipped = replicas.filter((nodeId) => !done.has(nodeId) && !failed.has(nodeId) && map.takesWrites(nodeId));
+  for (const nodeId of skipped) nodes.endBackoff(nodeId);
+  return skipped.length > 0;
 }
 
 /** The nodes that should have applied the write or delete but did not, including those that joined meanwhile. */
@@ -115,8 +115,8 @@ export function missedBy(
   hash: BlobHash,
   done: { has(nodeId: string): boolean },
   what: 'write' | 'deletion',
-): Missed[] {
-  const { index, group } = groupAt(map, hash);
+): PartitionReplica[] {
+  const { index, group } = partitionAt(map, hash);
   const members = [...group.replicas, ...group.joining, ...(what === 'deletion' ? group.leaving : [])];
   return members.filter((nodeId) => !done.has(nodeId)).map((nodeId) => ({ nodeId, group: index }));
 }

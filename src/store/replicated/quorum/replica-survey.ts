@@ -11,7 +11,7 @@ export interface ReplicaSurveyDeps {
   readonly behind: Pick<StaleMarks, 'staleSince'>;
 }
 
-export interface ReplicaAnswer {
+export interface ReplicaResponse {
   readonly nodeId: string;
   /** The revision of the metadata since which the replica is stale; undefined if it is current. */
   readonly staleSince: number | undefined;
@@ -19,7 +19,7 @@ export interface ReplicaAnswer {
   readonly hasCopy: boolean;
 }
 
-export type ReplicaState = Omit<ReplicaAnswer, 'hasCopy'>;
+export type ReplicaState = Omit<ReplicaResponse, 'hasCopy'>;
 
 /** Reads the metadata, because this node's map may lag. */
 export function readStates(
@@ -37,11 +37,11 @@ export function isCurrent({ staleSince }: ReplicaState): boolean {
 }
 
 /** Rethrows the node's error. */
-export async function askReplica(
+export async function surveyReplica(
   { nodes }: Pick<ReplicaSurveyDeps, 'nodes'>,
   replica: ReplicaState,
   hash: BlobHash,
-): Promise<ReplicaAnswer> {
+): Promise<ReplicaResponse> {
   const handle = await nodes.ask(replica.nodeId, (store) => store.open(hash));
   await handle?.close();
   return { ...replica, hasCopy: handle !== undefined };
@@ -61,17 +61,17 @@ export function lackersMin(group: Pick<PlacementGroup, 'replicas'>): number {
  */
 export function weighTombstone(
   group: Pick<PlacementGroup, 'replicas'>,
-  answers: readonly ReplicaAnswer[],
+  responses: readonly ReplicaResponse[],
   revision: number,
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
-  const lackers = answers.filter(({ hasCopy }) => !hasCopy);
+  const lackers = responses.filter(({ hasCopy }) => !hasCopy);
   const currentLackersCount = lackers.filter(isCurrent).length;
   // A replica that missed the delete was marked stale before the tombstone was last written.
-  if (answers.some((answer) => answer.hasCopy && (isCurrent(answer) || answer.staleSince! > revision))) {
+  if (responses.some((response) => response.hasCopy && (isCurrent(response) || response.staleSince! > revision))) {
     // A current replica can then lack the blob only after an undetected rollback or an interrupted change.
     return currentLackersCount >= majority(group) ? 'deleted' : 'stored';
   }
   if (lackers.length >= lackersMin(group)) return 'deleted';
-  if (answers.length - lackers.length >= majority(group)) return 'stored';
+  if (responses.length - lackers.length >= majority(group)) return 'stored';
   return currentLackersCount > 0 ? 'probably deleted' : 'unknown';
 }

@@ -14,7 +14,7 @@ import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import { keyText, prefixRange, textKey, unchanged } from '../../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../../meta/kv.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 
@@ -49,7 +49,7 @@ export class Tombstones {
       batchesOf(distinct).map((batch) => {
         const write = () => kv.txn({ success: batch.map((blob) => ({ kind: 'put', key: keyOf(blob), value })) });
         // Retry once: the unresponsive replica may also have been the metadata's leader.
-        return write().catch((error: unknown) => (isSilence(error) ? write() : Promise.reject(error)));
+        return write().catch((error: unknown) => (isUnreachable(error) ? write() : Promise.reject(error)));
       }),
     );
     for (const blob of distinct) {
@@ -58,7 +58,7 @@ export class Tombstones {
       const countMax = this.#countMax(blob, kind);
       if (Buffer.from(random.bytes(4)).readUInt32BE() % (countMax / 4) !== 0) continue;
       await this.#prune(hashHex(blob).slice(0, 2), kind, countMax).catch((error: unknown) => {
-        if (!isSilence(error)) throw error;
+        if (!isUnreachable(error)) throw error;
       });
     }
   }
@@ -70,8 +70,8 @@ export class Tombstones {
   async find(blobs: readonly BlobHash[]): Promise<ReadonlyMap<string, number>> {
     const { kv, map } = this.#deps;
     if (!map.recordsDeletions) return new Map(blobs.map((blob) => [hashKey(blob), Infinity]));
-    const places = new Semaphore(limits.tombstoneReadsConcurrencyMax);
-    const pages = await Promise.all(blobs.map((blob) => places.run(() => kv.range({ start: keyOf(blob) }))));
+    const semaphore = new Semaphore(limits.tombstoneReadsConcurrencyMax);
+    const pages = await Promise.all(blobs.map((blob) => semaphore.run(() => kv.range({ start: keyOf(blob) }))));
     return new Map(blobs.flatMap((blob, at) => pages[at]!.items.map(({ revision }) => [hashKey(blob), revision])));
   }
 

@@ -2,13 +2,13 @@
 
 import type { WriteResult } from '../../../base/blob-store.js';
 import { CairnError, errorCode } from '../../../base/errors.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { majority, type PlacementGroup } from '../placement/placement.js';
-import type { Copies, Verdict } from './await-quorum.js';
+import type { Outcomes, Verdict } from './await-quorum.js';
 
 /** `enough` if `needed` replicas have the blob, and `over` if too many have failed for that to happen. */
-export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, failed }: Copies<unknown>): Verdict {
+export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, failed }: Outcomes<unknown>): Verdict {
   if (replicas.filter((nodeId) => done.has(nodeId)).length >= needed) return 'enough';
   const isHopeless = replicas.filter((nodeId) => !failed.has(nodeId)).length < needed;
   return isHopeless ? 'over' : 'open';
@@ -16,11 +16,11 @@ export function verdictOn({ replicas }: PlacementGroup, needed: number, { done, 
 
 export function resultOf(group: PlacementGroup, done: ReadonlyMap<string, WriteResult>): WriteResult {
   const results = group.replicas.flatMap((nodeId) => done.get(nodeId) ?? []);
-  const isTrueOfMost = (of: (result: WriteResult) => boolean) => results.filter(of).length >= majority(group);
+  const isTrueOfMajority = (of: (result: WriteResult) => boolean) => results.filter(of).length >= majority(group);
   return {
     digest: results[0]!.digest,
-    existed: isTrueOfMost(({ existed }) => existed),
-    durability: isTrueOfMost(({ durability }) => durability === 'disk') ? 'disk' : 'memory',
+    existed: isTrueOfMajority(({ existed }) => existed),
+    durability: isTrueOfMajority(({ durability }) => durability === 'disk') ? 'disk' : 'memory',
     copies: results.length,
   };
 }
@@ -33,7 +33,7 @@ export function resultAfter(before: Iterable<WriteResult>, result: WriteResult):
 }
 
 /** Whether a node refused the blob because it is no longer a replica, which means that there is a newer placement. */
-export function hasMoved({ failed }: Copies<unknown>): boolean {
+export function hasMoved({ failed }: Outcomes<unknown>): boolean {
   return [...failed.values()].some((error) => errorCode(error) === 'conflict');
 }
 
@@ -41,9 +41,9 @@ export function hasMoved({ failed }: Copies<unknown>): boolean {
 export function failureOf(failed: ReadonlyMap<string, unknown>, signal: AbortSignal | undefined): CairnError {
   if (signal?.aborted) return new CairnError('canceled', 'canceled', { cause: signal.reason });
   const failures = [...failed.values()];
-  const told = failures.filter((error) => !isSilence(error) && errorCode(error) !== 'canceled');
-  const [first] = told;
-  if (first instanceof CairnError && told.every((error) => errorCode(error) === first.code)) return first;
+  const reported = failures.filter((error) => !isUnreachable(error) && errorCode(error) !== 'canceled');
+  const [first] = reported;
+  if (first instanceof CairnError && reported.every((error) => errorCode(error) === first.code)) return first;
   const names = [...failed.keys()].join(', ');
   return new CairnError('replication_failed', `too few replicas were written: ${names} failed`, { cause: failures[0] });
 }

@@ -7,32 +7,32 @@ import type { Clock } from '../../../base/clock.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual, hashKey } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import type { ReplicaStore } from '../../../base/replica-store.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
-import { copiesNeeded, type PlacementGroup, partitionOf } from '../placement/placement.js';
+import { type PlacementGroup, partitionOf, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { noteMissed, type Written } from '../quorum/mark-stale.js';
-import { type Answers, askAbout } from '../quorum/query-replicas.js';
+import { markStale, type Written } from '../quorum/mark-stale.js';
+import { queryReplicas, type Responses } from '../quorum/query-replicas.js';
 import {
-  canHide,
-  enoughWithout,
-  type GroupNodesDeps,
-  groupAt,
-  type HidingPlaces,
+  mayHideWrite,
   missedBy,
+  partitionAt,
+  type QuorumView,
   type ReadingOrder,
+  type ReplicaSetDeps,
   readingOrderOf,
+  verdictWithout,
 } from '../quorum/replica-set.js';
-import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.js';
+import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.js';
 
-export interface FindCopiesDeps extends GroupNodesDeps {
+export interface FindReplicasDeps extends ReplicaSetDeps {
   readonly behind: Pick<StaleMarks, 'note'>;
   readonly clock: Clock;
 }
 
 /** The check for readers. Fails with `unavailable` if a blob was not found but may be on unresponsive nodes. */
 export async function findAnywhere(
-  deps: FindCopiesDeps & StaleCopiesDeps,
+  deps: FindReplicasDeps & HideDeletedDeps,
   hashes: readonly BlobHash[],
 ): Promise<(BlobStat | undefined)[]> {
   const { placement, self } = deps.map;
@@ -57,33 +57,33 @@ export async function findAnywhere(
   for (const round of ['nearest', 'others', 'away'] as const) {
     const mayBeHidden = (index: number, silent: Iterable<string>) => {
       const notAsked = round === 'away' ? [] : awayOf(index);
-      return canHideBlob(map, hashes[index]!, [...left.get(index)!, ...silent, ...notAsked]);
+      return mayHideBlob(map, hashes[index]!, [...left.get(index)!, ...silent, ...notAsked]);
     };
     const asked = [...left.keys()].filter((index) => round !== 'away' || mayBeHidden(index, awayOf(index)));
     if (asked.length === 0) break;
-    const answers = await askAbout(
+    const responses = await queryReplicas(
       { ...deps, map },
       asked.map((index) => hashes[index]!),
       (group) => orders.get(group)![round],
       (store, some) => store.stat(some),
-      ({ given, silent }, at) => {
-        if (given.some((stat) => stat !== undefined)) return 'over';
+      ({ values, silent }, at) => {
+        if (values.some((stat) => stat !== undefined)) return 'over';
         const isOpen = round === 'nearest' ? silent.has(self) : mayBeHidden(asked[at]!, silent);
         return isOpen ? 'open' : 'enough';
       },
     );
-    for (const [at, answer] of answers.entries()) {
-      const { given, silent } = answer;
+    for (const [at, response] of responses.entries()) {
+      const { values, silent } = response;
       const index = asked[at]!;
       const hash = hashes[index]!;
-      const isTrusted = (nodeId: string, i: number) => given[i] !== undefined && !isStaleCopy(deps, { hash, nodeId });
-      stats[index] = given.find((stat) => stat !== undefined);
+      const isTrusted = (nodeId: string, i: number) => values[i] !== undefined && !isStaleCopy(deps, { hash, nodeId });
+      stats[index] = values.find((stat) => stat !== undefined);
       if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...silent]);
       else left.delete(index);
-      if (stats[index] !== undefined && !answer.givers.some(isTrusted)) onStaleNodes.push(hash);
+      if (stats[index] !== undefined && !response.responders.some(isTrusted)) onStaleNodes.push(hash);
     }
   }
-  for (const [index, silent] of left) refuseToGuess(map, hashes[index]!, silent);
+  for (const [index, silent] of left) throwIfInconclusive(map, hashes[index]!, silent);
   if (onStaleNodes.length === 0) return stats;
   const deleted = await findDeleted(deps, onStaleNodes);
   return stats.map((stat, index) => (deleted.has(hashKey(hashes[index]!)) ? undefined : stat));
@@ -94,8 +94,8 @@ export async function findAnywhere(
  * present, because its writer may have crashed before marking them. An inconclusive check reports the blob as absent,
  * which costs an extra upload but never loses data.
  */
-export async function findOnMost(
-  deps: FindCopiesDeps,
+export async function findOnQuorum(
+  deps: FindReplicasDeps,
   hashes: readonly BlobHash[],
   { copiesMin, ...options }: StatOptions,
 ): Promise<(BlobStat | undefined)[]> {
@@ -105,13 +105,15 @@ export async function findOnMost(
   // A blob that a current local replica lacks was never acknowledged.
   const isKnownHere = (group: number) =>
     map.placement.groups[group]!.replicas.includes(map.self) && !map.isBehind(map.self, group);
-  const here = await askAbout(deps, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
-  const left = hashes.flatMap((_, index) => (here[index]!.given.length === 0 || here[index]!.given[0] ? [index] : []));
+  const here = await queryReplicas(deps, hashes, (group) => (isKnownHere(group) ? [map.self] : []), ask);
+  const left = hashes.flatMap((_, index) =>
+    here[index]!.values.length === 0 || here[index]!.values[0] ? [index] : [],
+  );
   // A set, because this node is queried twice if it has become stale meanwhile.
-  const holdersAt = (at: number, answers: Answers<BlobStat | undefined>): ReadonlySet<string> =>
-    new Set([...holdersIn(here[left[at]!]!), ...holdersIn(answers)]);
-  const groupOfLeft = (at: number) => groupAt(map, hashes[left[at]!]!).group;
-  const others = await askAbout(
+  const holdersAt = (at: number, responses: Responses<BlobStat | undefined>): ReadonlySet<string> =>
+    new Set([...holdersIn(here[left[at]!]!), ...holdersIn(responses)]);
+  const partitionOfLeft = (at: number) => partitionAt(map, hashes[left[at]!]!).group;
+  const others = await queryReplicas(
     deps,
     left.map((index) => hashes[index]!),
     (group) => {
@@ -120,25 +122,25 @@ export async function findOnMost(
       return [...replicas, ...joining].filter(isAsked);
     },
     ask,
-    (answers, at) => {
-      const group = groupOfLeft(at);
-      const needed = copiesNeeded(group, { copiesMin });
-      const count = countIn(group, holdersAt(at, answers));
-      const isOpen = count < needed && count + countIn(group, answers.silent) >= needed;
-      return isOpen ? 'open' : enoughWithout(deps, answers.silent);
+    (responses, at) => {
+      const group = partitionOfLeft(at);
+      const needed = quorumSize(group, { copiesMin });
+      const count = countIn(group, holdersAt(at, responses));
+      const isOpen = count < needed && count + countIn(group, responses.silent) >= needed;
+      return isOpen ? 'open' : verdictWithout(deps, responses.silent);
     },
   );
-  const found = others.flatMap((answers, at) => {
-    const group = groupOfLeft(at);
-    const holders = holdersAt(at, answers);
-    if (countIn(group, holders) < copiesNeeded(group, { copiesMin })) return [];
+  const found = others.flatMap((responses, at) => {
+    const group = partitionOfLeft(at);
+    const holders = holdersAt(at, responses);
+    if (countIn(group, holders) < quorumSize(group, { copiesMin })) return [];
     const index = left[at]!;
-    return { index, holders, stat: [...here[index]!.given, ...answers.given].find((stat) => stat !== undefined) };
+    return { index, holders, stat: [...here[index]!.values, ...responses.values].find((stat) => stat !== undefined) };
   });
   // Every store has the empty blob.
   const isEmpty = ({ stat }: (typeof found)[number]) => stat?.size === 0;
   const held = found.filter((each) => !isEmpty(each));
-  const verdicts = await noteUnlessCutOff(
+  const verdicts = await markUnlessCutOff(
     deps,
     held.map(({ index, holders }) => ({ hash: hashes[index]!, done: holders })),
   );
@@ -147,13 +149,13 @@ export async function findOnMost(
   const moved = held.filter((_, at) => verdicts[at] === 'moved').map(({ index }) => index);
   if (moved.length === 0) return stats;
   const some = moved.map((index) => hashes[index]!);
-  for (const [at, stat] of (await findOnMost(deps, some, { copiesMin, ...options })).entries())
+  for (const [at, stat] of (await findOnQuorum(deps, some, { copiesMin, ...options })).entries())
     stats[moved[at]!] = stat;
   return stats;
 }
 
-function holdersIn({ given, givers }: Answers<BlobStat | undefined>): string[] {
-  return givers.filter((_, i) => given[i] !== undefined);
+function holdersIn({ values, responders }: Responses<BlobStat | undefined>): string[] {
+  return responders.filter((_, i) => values[i] !== undefined);
 }
 
 function countIn({ replicas }: PlacementGroup, nodeIds: ReadonlySet<string>): number {
@@ -164,24 +166,24 @@ function countIn({ replicas }: PlacementGroup, nodeIds: ReadonlySet<string>): nu
  * Returns for each blob whether the caller may rely on it, or `moved` if its replicas have changed since the query. If
  * the metadata is unreachable, only blobs that no replica lacks are reliable.
  */
-async function noteUnlessCutOff(deps: FindCopiesDeps, held: readonly Written[]): Promise<(boolean | 'moved')[]> {
+async function markUnlessCutOff(deps: FindReplicasDeps, held: readonly Written[]): Promise<(boolean | 'moved')[]> {
   const { map } = deps;
   const isEverywhere = ({ hash, done }: Written) => missedBy(map, hash, done, 'write').length === 0;
   try {
     if (!held.every(isEverywhere)) refuseWhenCutOff(map);
-    return (await noteMissed(deps, held)).map((isOnMost) => isOnMost || 'moved');
+    return (await markStale(deps, held)).map((hasQuorum) => hasQuorum || 'moved');
   } catch (error) {
-    if (!isSilence(error)) throw error;
+    if (!isUnreachable(error)) throw error;
     return held.map(isEverywhere);
   }
 }
 
 /** Throws if a blob that was not found could be on a quorum of unresponsive nodes. */
-export function refuseToGuess(map: HidingPlaces, hash: BlobHash, silent: readonly string[]): void {
-  if (!canHideBlob(map, hash, silent)) return;
+export function throwIfInconclusive(map: QuorumView, hash: BlobHash, silent: readonly string[]): void {
+  if (!mayHideBlob(map, hash, silent)) return;
   throw new CairnError('unavailable', `cannot look up ${formatHash(hash)}: no response from ${silent.join(', ')}`);
 }
 
-export function canHideBlob(map: HidingPlaces, hash: BlobHash, silent: readonly string[]): boolean {
-  return canHide(map, partitionOf(map.placement, hash), silent) && !hashesEqual(hash, emptyDigest.hash);
+export function mayHideBlob(map: QuorumView, hash: BlobHash, silent: readonly string[]): boolean {
+  return mayHideWrite(map, partitionOf(map.placement, hash), silent) && !hashesEqual(hash, emptyDigest.hash);
 }

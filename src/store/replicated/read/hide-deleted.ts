@@ -4,19 +4,19 @@
 import { Semaphore } from '../../../base/async/semaphore.js';
 import { type BlobHash, emptyDigest, hashesEqual, hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import {
-  askReplica,
   type ReplicaState,
   type ReplicaSurveyDeps,
   readStates,
+  surveyReplica,
   weighTombstone,
 } from '../quorum/replica-survey.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 
-export interface StaleCopiesDeps extends ReplicaSurveyDeps {
+export interface HideDeletedDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isCurrent' | 'isUp' | 'withOldBlobs'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
 }
@@ -27,7 +27,7 @@ interface FoundCopy {
 }
 
 /** Whether this copy may have survived a delete of its blob. Uses only the local map. */
-export function isStaleCopy({ map }: Pick<StaleCopiesDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
+export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
   if (!map.isBehind(nodeId, partitionOf(map.placement, hash))) return false;
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }
@@ -35,12 +35,12 @@ export function isStaleCopy({ map }: Pick<StaleCopiesDeps, 'map'>, { hash, nodeI
 /**
  * Returns the `hashKey` of each deleted blob. Returns none if the metadata is unreachable, so the copies are served.
  */
-export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
+export async function findDeleted(deps: HideDeletedDeps, hashes: readonly BlobHash[]): Promise<ReadonlySet<string>> {
   const { map, tombstones } = deps;
   const { placement } = map;
   const deleted = new Set<string>();
   if (!map.isCurrent) return deleted;
-  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ifSilent));
+  const recorded = new Map<string, number>(await tombstones.find(hashes).catch(ignoreUnreachable));
   const statesOf = new Map<number, Promise<ReplicaState[]>>();
   const check = async (hash: BlobHash) => {
     const index = partitionOf(placement, hash);
@@ -48,17 +48,19 @@ export async function findDeleted(deps: StaleCopiesDeps, hashes: readonly BlobHa
     const asked = group.replicas.filter((nodeId) => map.isUp(nodeId));
     if (!statesOf.has(index)) statesOf.set(index, readStates(deps, index, asked));
     const states = await statesOf.get(index)!;
-    const answers = await Promise.all(states.map((replica) => askReplica(deps, replica, hash).catch(ifSilent)));
-    const verdict = weighTombstone(group, answers.flat(), recorded.get(hashKey(hash))!);
+    const responses = await Promise.all(
+      states.map((replica) => surveyReplica(deps, replica, hash).catch(ignoreUnreachable)),
+    );
+    const verdict = weighTombstone(group, responses.flat(), recorded.get(hashKey(hash))!);
     if (verdict === 'deleted' || verdict === 'probably deleted') deleted.add(hashKey(hash));
   };
-  const places = new Semaphore(limits.copiesConcurrencyMax);
+  const semaphore = new Semaphore(limits.copiesConcurrencyMax);
   const doubtful = hashes.filter((hash) => recorded.has(hashKey(hash)));
-  await Promise.all(doubtful.map((hash) => places.run(() => check(hash)).catch(ifSilent)));
+  await Promise.all(doubtful.map((hash) => semaphore.run(() => check(hash)).catch(ignoreUnreachable)));
   return deleted;
 }
 
-function ifSilent(error: unknown): [] {
-  if (!isSilence(error)) throw error;
+function ignoreUnreachable(error: unknown): [] {
+  if (!isUnreachable(error)) throw error;
   return [];
 }

@@ -4,24 +4,24 @@
 import type { ListOptions } from '../../../base/blob-store.js';
 import { type BlobHash, type Digest, hashesEqual } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
-import { isSilence, type NodeStores } from '../peers/node-stores.js';
+import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';
-import { canHide, type HidingPlaces } from '../quorum/replica-set.js';
+import { mayHideWrite, type QuorumView } from '../quorum/replica-set.js';
 
 export interface ClusterListOptions extends ListOptions {
   /** Also lists blobs that a failed write has left on fewer nodes than a quorum. */
   readonly everywhere?: true | undefined;
 }
 
-export interface ListGroupsDeps {
-  readonly map: HidingPlaces & Pick<ClusterMap, 'isUp'>;
+export interface ListPartitionsDeps {
+  readonly map: QuorumView & Pick<ClusterMap, 'isUp'>;
   readonly nodes: Pick<NodeStores, 'ask'>;
 }
 
 /** `readers` returns the nodes that may have blobs of a partition, best first. */
-export async function listGroups(
-  { map, nodes }: ListGroupsDeps,
+export async function listPartitions(
+  { map, nodes }: ListPartitionsDeps,
   readers: (group: number) => readonly string[],
   { after, limit, collectableOnly, everywhere }: ClusterListOptions,
 ): Promise<Digest[]> {
@@ -33,7 +33,7 @@ export async function listGroups(
     const away = leaving.filter((nodeId) => !map.isUp(nodeId));
     // A leaving node may have blobs that no other node has. A lost node that has been replaced has none, except for
     // pre-existing blobs. GC can skip offline nodes, since a later run finds their blobs.
-    const mayHide = canHide(map, group, away) || away.some((nodeId) => map.withOldBlobs.includes(nodeId));
+    const mayHide = mayHideWrite(map, group, away) || away.some((nodeId) => map.withOldBlobs.includes(nodeId));
     const isNeeded = (nodeId: string) => !away.includes(nodeId) || (mayHide && !collectableOnly);
     const more = everywhere ? readable.filter((nodeId) => map.isUp(nodeId)) : [];
     return { any: readable, all: leaving.filter(isNeeded), more };
@@ -75,7 +75,7 @@ async function listsOf(
   const list = (nodeId: string) => nodes.ask(nodeId, (store) => store.list(options));
   const listIfThere = (nodeId: string) =>
     list(nodeId).catch((error: unknown) => {
-      if (!isSilence(error)) throw error;
+      if (!isUnreachable(error)) throw error;
       return [];
     });
   // The first optional node is also the first of `any`.
@@ -87,7 +87,7 @@ async function listsOf(
     try {
       return [await list(nodeId), ...(await Promise.all(others))];
     } catch (error) {
-      if (!isSilence(error)) throw error;
+      if (!isUnreachable(error)) throw error;
       failure = error;
     }
   }

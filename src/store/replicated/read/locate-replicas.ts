@@ -4,9 +4,9 @@ import type { BlobHash } from '../../../base/digest.js';
 import type { LocatedReplica } from '../../../cluster/cluster.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
-import { type AskAboutDeps, askAbout } from '../quorum/query-replicas.js';
+import { type QueryReplicasDeps, queryReplicas } from '../quorum/query-replicas.js';
 
-export interface LocateReplicasDeps extends AskAboutDeps {
+export interface LocateReplicasDeps extends QueryReplicasDeps {
   readonly map: Pick<ClusterMap, 'placement' | 'isBehind' | 'isUp'>;
 }
 
@@ -25,16 +25,16 @@ export async function locateReplicas(
       ...leaving.map((nodeId) => ({ nodeId, role: 'leaving' }) as const),
     ];
   };
-  const answers = await askAbout(
+  const responses = await queryReplicas(
     { ...deps, map: { placement } },
     hashes,
     (group) => namedIn(group).flatMap(({ nodeId }) => (map.isUp(nodeId) ? [nodeId] : [])),
     (store, some) => store.stat(some),
   );
-  return answers.map(({ given, givers }, at) =>
+  return responses.map(({ values, responders }, at) =>
     namedIn(partitionOf(placement, hashes[at]!)).map((named) => {
-      const index = givers.indexOf(named.nodeId);
-      return { ...named, isPresent: index < 0 ? undefined : given[index] !== undefined };
+      const index = responders.indexOf(named.nodeId);
+      return { ...named, isPresent: index < 0 ? undefined : values[index] !== undefined };
     }),
   );
 }

@@ -5,15 +5,15 @@ import type { BlobHandle, BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
 import type { BlobHash } from '../../../base/digest.js';
 import type { Hedges } from '../peers/hedges.js';
-import { isSilence } from '../peers/node-stores.js';
+import { isUnreachable } from '../peers/node-stores.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { type CopyAttempt, gatherCopies, type Verdict } from '../quorum/await-quorum.js';
-import { type GroupNodesDeps, groupAt, readingOrderOf } from '../quorum/replica-set.js';
-import { canHideBlob, refuseToGuess } from './find-replicas.js';
-import { findDeleted, isStaleCopy, type StaleCopiesDeps } from './hide-deleted.js';
+import { awaitQuorum, type NodeCall, type Verdict } from '../quorum/await-quorum.js';
+import { partitionAt, type ReplicaSetDeps, readingOrderOf } from '../quorum/replica-set.js';
+import { mayHideBlob, throwIfInconclusive } from './find-replicas.js';
+import { findDeleted, type HideDeletedDeps, isStaleCopy } from './hide-deleted.js';
 import { ReplicatedHandle, type ReplicatedHandleDeps } from './replicated-handle.js';
 
-export interface OpenNearestDeps extends GroupNodesDeps, Pick<StaleCopiesDeps, 'tombstones'> {
+export interface OpenNearestDeps extends ReplicaSetDeps, Pick<HideDeletedDeps, 'tombstones'> {
   readonly behind: Pick<StaleMarks, 'note' | 'staleSince'>;
   readonly hedges: Hedges;
   readonly clock: Clock;
@@ -21,15 +21,15 @@ export interface OpenNearestDeps extends GroupNodesDeps, Pick<StaleCopiesDeps, '
 
 export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promise<BlobHandle | undefined> {
   const { map, nodes, behind, hedges } = deps;
-  const { index } = groupAt(map, hash);
+  const { index } = partitionAt(map, hash);
   const { nearest, others, away } = readingOrderOf(deps, index);
   const readers = [...nearest, ...others, ...away];
   // Read the stale marks first: a node may catch up while it is being queried.
   const stale = readers.filter((nodeId) => isStaleCopy(deps, { hash, nodeId }));
-  const search = new CopySearch(deps, hash, readers);
-  await search.lookAt(nearest, () => 'enough');
-  await search.lookAt(others);
-  if (search.isOpen) await search.lookAt(away);
+  const search = new ReplicaSearch(deps, hash, readers);
+  await search.query(nearest, () => 'enough');
+  await search.query(others);
+  if (search.isOpen) await search.query(away);
   const first = search.end();
   if (first === undefined) return undefined;
   if (stale.includes(first.nodeId) && (await findDeleted(deps, [hash])).size > 0) {
@@ -50,7 +50,7 @@ export async function openNearest(deps: OpenNearestDeps, hash: BlobHash): Promis
 }
 
 /** Searches for a readable replica, in rounds. */
-class CopySearch {
+class ReplicaSearch {
   readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
   /** The nodes that have not responded, including those not queried yet. */
@@ -67,23 +67,23 @@ class CopySearch {
 
   /** Whether the blob was not found, but may still be on the remaining nodes. */
   get isOpen(): boolean {
-    return this.#found === undefined && canHideBlob(this.#deps.map, this.#hash, [...this.#silent]);
+    return this.#found === undefined && mayHideBlob(this.#deps.map, this.#hash, [...this.#silent]);
   }
 
   /** Resolves when a replica is found or `judge` ends the round. Does nothing if an earlier round found one. */
-  async lookAt(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
+  async query(nodeIds: readonly string[], judge = (): Verdict => (this.isOpen ? 'open' : 'enough')): Promise<void> {
     if (this.#found !== undefined || nodeIds.length === 0) return;
     const { map, nodes, clock } = this.#deps;
     if (nodeIds[0] === map.self && nodeIds.length === 1) {
       await nodes.ask(map.self, (store) => this.#openAt(map.self, store)).catch(() => {});
       return;
     }
-    const attempts = nodeIds.map((nodeId): CopyAttempt<void> => {
+    const attempts = nodeIds.map((nodeId): NodeCall<void> => {
       const run = (stopped: AbortSignal) =>
         nodes.ask(nodeId, (store) => unlessCanceled(this.#openAt(nodeId, store), stopped), stopped);
       return { nodeId, run };
     });
-    await gatherCopies(attempts, () => (this.#found === undefined ? judge() : 'over'), clock);
+    await awaitQuorum(attempts, () => (this.#found === undefined ? judge() : 'over'), clock);
   }
 
   async #openAt(nodeId: string, store: BlobStore): Promise<void> {
@@ -95,7 +95,7 @@ class CopySearch {
       if (this.#isOver || this.#found !== undefined) await handle.close();
       else this.#found = { nodeId, handle };
     } catch (error) {
-      if (!isSilence(error)) {
+      if (!isUnreachable(error)) {
         this.#silent.delete(nodeId);
         this.#failures.push(error);
       }
@@ -110,7 +110,7 @@ class CopySearch {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;
     if (this.#failures.length > 0) throw this.#failures[0];
-    refuseToGuess(this.#deps.map, this.#hash, [...this.#silent]);
+    throwIfInconclusive(this.#deps.map, this.#hash, [...this.#silent]);
     return undefined;
   }
 }

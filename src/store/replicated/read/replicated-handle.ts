@@ -47,14 +47,14 @@ export class ReplicatedHandle implements BlobHandle {
     assert(!this.#isClosed, 'read from a closed handle');
     const { self, hedges } = this.#deps;
     const isHere = this.#nodes[0] === self;
-    const ways = this.#nodes.map((nodeId, index) => async () => {
+    const attempts = this.#nodes.map((nodeId, index) => async () => {
       // Concurrent attempts must not share a buffer. Only a local first attempt, which is never hedged, uses `scratch`.
       const read = () => this.#readAt(nodeId, range, isHere && index === 0 ? scratch : undefined);
       const bytes = await (nodeId === self ? read() : hedges.measure(read));
       if (nodeId !== this.#nodes[0]) this.#nodes = [nodeId, ...this.#nodes.filter((other) => other !== nodeId)];
       return bytes;
     });
-    return firstToSucceed(ways, { hedge: isHere ? undefined : (callback) => hedges.after(callback) });
+    return firstToSucceed(attempts, { hedge: isHere ? undefined : (callback) => hedges.after(callback) });
   }
 
   async #readAt(nodeId: string, range: ByteRange, scratch: Uint8Array | undefined): Promise<Uint8Array> {

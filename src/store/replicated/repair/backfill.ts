@@ -18,9 +18,9 @@ import { majority } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
 import { isCurrent, readStates } from '../quorum/replica-survey.js';
 import type { LocalReplica, Recording } from '../replica/local-replica.js';
-import { compareGroup, type HeldBlob } from './compare-partition.js';
+import { comparePartition, type HeldBlob } from './compare-partition.js';
 import { type CopyBlobsDeps, copyBlobs } from './copy-blobs.js';
-import { findGone, type GoneBlobs, type GoneBlobsDeps } from './deleted-blobs.js';
+import { classifyBlobs, type DeletedBlobs, type DeletedBlobsDeps } from './deleted-blobs.js';
 import { type SendBlobsDeps, sendBlobs } from './send-blobs.js';
 
 export interface MoveProgress {
@@ -34,11 +34,11 @@ export interface MoveProgress {
 
 export const nothingMoved: MoveProgress = { examined: 0, copied: 0, copiedBytes: 0, deleted: 0 };
 
-export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, GoneBlobsDeps {
+export interface MoveDeps extends CopyBlobsDeps, SendBlobsDeps, DeletedBlobsDeps {
   readonly map: ClusterMap;
   readonly nodes: CopyBlobsDeps['nodes'];
   readonly own: LocalReplica;
-  readonly behind: Pick<StaleMarks, 'fillBegins' | 'fillEnds' | 'staleSince' | 'note'>;
+  readonly behind: Pick<StaleMarks, 'beginBackfill' | 'endBackfill' | 'staleSince' | 'note'>;
   readonly keyRecords: Pick<PartitionKeyRecords, 'fill' | 'leave' | 'hasOwn'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -64,14 +64,14 @@ export async function* backfillPartition(
   // A joining node needs a stale mark too, to detect the writes that it misses from now on.
   const isPartial = isJoining || map.isBehind(self, group);
   const sources = findSources(map, group);
-  const witnesses = findWitnesses(map, group, sources);
-  const fillName = uniqueName(random);
-  if (isPartial) await behind.fillBegins({ nodeId: self, group }, fillName);
+  const currentReplicas = findCurrentReplicas(map, group, sources);
+  const backfillId = uniqueName(random);
+  if (isPartial) await behind.beginBackfill({ nodeId: self, group }, backfillId);
   const recording = own.record(group);
   try {
     // Wait until all nodes know about the join. Until then, writers neither send to this node nor mark it stale.
     if (isJoining) await unlessCanceled(deps.writesSettled([]), signal);
-    if (witnesses !== undefined && !(await readStates(deps, group, witnesses)).some(isCurrent))
+    if (currentReplicas !== undefined && !(await readStates(deps, group, currentReplicas)).some(isCurrent))
       throw tooFewSources(group);
     const awaited = yield* fetchAndDelete(deps, group, { sources, recording, isPartial, isJoining }, signal);
     await deps.keyRecords.fill(group, sources, signal);
@@ -82,7 +82,7 @@ export async function* backfillPartition(
   if (!isPartial) return map.revision;
   // A node that became a replica meanwhile was not compared, and may be needed to decide what was deleted.
   const isAnyNew = findSources(map, group).some((nodeId) => !sources.includes(nodeId));
-  return isAnyNew ? undefined : behind.fillEnds({ nodeId: self, group }, fillName, isJoining);
+  return isAnyNew ? undefined : behind.endBackfill({ nodeId: self, group }, backfillId, isJoining);
 }
 
 /** The online peers that may have blobs of the partition. */
@@ -101,20 +101,24 @@ function hasQuorum(map: ClusterMap, group: number, sources: readonly string[]): 
  * Without a quorum, one current replica is enough, since it has every acknowledged write. Returns the candidates, or
  * undefined if there is a quorum. Throws `unavailable` if there is neither.
  */
-function findWitnesses(map: ClusterMap, group: number, sources: readonly string[]): readonly string[] | undefined {
+function findCurrentReplicas(
+  map: ClusterMap,
+  group: number,
+  sources: readonly string[],
+): readonly string[] | undefined {
   if (hasQuorum(map, group, sources)) return undefined;
   const { replicas } = map.placement.groups[group]!;
   const isRead = (nodeId: string) => nodeId === map.self || sources.includes(nodeId);
-  const witnesses = replicas.filter((nodeId) => isRead(nodeId) && !map.isBehind(nodeId, group));
-  if (witnesses.length === 0) throw tooFewSources(group);
-  return witnesses;
+  const currentReplicas = replicas.filter((nodeId) => isRead(nodeId) && !map.isBehind(nodeId, group));
+  if (currentReplicas.length === 0) throw tooFewSources(group);
+  return currentReplicas;
 }
 
 function tooFewSources(group: number): CairnError {
   return new CairnError('unavailable', `too few replicas of partition ${group} are online to backfill it`);
 }
 
-interface Fill {
+interface Backfill {
   readonly sources: readonly string[];
   readonly recording: Recording;
   /** Whether this node may have missed writes or deletes in the partition. */
@@ -126,7 +130,7 @@ interface Fill {
 async function* fetchAndDelete(
   deps: MoveDeps,
   group: number,
-  { sources, recording, isPartial, isJoining }: Fill,
+  { sources, recording, isPartial, isJoining }: Backfill,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<MoveProgress, CairnError | undefined> {
   const { map, own } = deps;
@@ -137,32 +141,33 @@ async function* fetchAndDelete(
   }
   let progress = nothingMoved;
   let awaited: CairnError | undefined;
-  for await (const window of compareGroup(placement, group, stores)) {
+  for await (const window of comparePartition(placement, group, stores)) {
     refuseWhenCanceled(signal);
-    const found = await unlessCanceled(findGone(deps, group, window, [...stores.keys()]), signal);
+    const found = await unlessCanceled(classifyBlobs(deps, group, window, [...stores.keys()]), signal);
     const isGone = ({ digest }: HeldBlob) => found.gone.has(hashKey(digest.hash));
     const isUndecided = ({ digest }: HeldBlob) => found.undecided.has(hashKey(digest.hash));
     awaited ??= [...found.undecided.values()][0];
     const here = window.filter(({ holders }) => holders.includes(self));
-    const kept = await findKept(deps, window, sources);
+    const standalone = await findStandalone(deps, window, sources);
     const copied = await copyBlobs(
       // Fetching what a replica lacks is a repair, which is never rate-limited.
       isJoining ? deps : { ...deps, pace: async () => {} },
       window.filter((blob) => !blob.holders.includes(self) && !isGone(blob) && !isUndecided(blob)),
-      { recording, kept },
+      { recording, standalone },
       signal,
     );
     const staying = here.filter((blob) => !isGone(blob));
-    await keepAll(
+    await makeStandalone(
       deps,
-      staying.filter(({ digest }) => kept.has(hashKey(digest.hash))),
+      staying.filter(({ digest }) => standalone.has(hashKey(digest.hash))),
     );
     const gone = here.filter(isGone).map(({ digest }) => digest.hash);
     // A delete in the cluster does not apply to the pre-existing blobs of a new node.
-    const areBrought = isJoining && deps.hasOldBlobs();
-    if (areBrought) await sendBlobs(deps, [...gone, ...(await findKeptHere(deps, staying, kept))], signal);
+    const arePreexisting = isJoining && deps.hasOldBlobs();
+    if (arePreexisting)
+      await sendBlobs(deps, [...gone, ...(await findStandaloneHere(deps, staying, standalone))], signal);
     await replicateAgain(deps, group, { window, found, isJoining, sources }, signal);
-    const mayDrop = !areBrought && (isPartial || map.recordsDeletions);
+    const mayDrop = !arePreexisting && (isPartial || map.recordsDeletions);
     const deleted = mayDrop && gone.length > 0 ? await own.drop(gone, recording) : 0;
     progress = {
       examined: progress.examined + window.length,
@@ -175,9 +180,9 @@ async function* fetchAndDelete(
   return awaited;
 }
 
-interface Compared extends Pick<Fill, 'isJoining' | 'sources'> {
+interface Compared extends Pick<Backfill, 'isJoining' | 'sources'> {
   readonly window: readonly HeldBlob[];
-  readonly found: GoneBlobs;
+  readonly found: DeletedBlobs;
 }
 
 /** Restores the under-replicated blobs on the other replicas. */
@@ -207,36 +212,36 @@ async function replicateAgain(
 }
 
 /** Returns the `hashKey` of each blob that is standalone on one of the nodes. */
-async function findKept(
+async function findStandalone(
   { nodes }: Pick<MoveDeps, 'nodes'>,
   blobs: readonly HeldBlob[],
   nodeIds: readonly string[],
 ): Promise<ReadonlySet<string>> {
-  const kept = new Set<string>();
+  const standalone = new Set<string>();
   await Promise.all(
     nodeIds.map(async (nodeId) => {
       const hashes = blobs.filter(({ holders }) => holders.includes(nodeId)).map(({ digest }) => digest.hash);
       if (hashes.length === 0) return;
       const stats = await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' }));
-      for (const [at, hash] of hashes.entries()) if (stats[at] !== undefined) kept.add(hashKey(hash));
+      for (const [at, hash] of hashes.entries()) if (stats[at] !== undefined) standalone.add(hashKey(hash));
     }),
   );
-  return kept;
+  return standalone;
 }
 
 /** Returns the blobs that are standalone only on this node. The other replicas would garbage-collect them. */
-async function findKeptHere(
+async function findStandaloneHere(
   { own }: MoveDeps,
   blobs: readonly HeldBlob[],
-  kept: ReadonlySet<string>,
+  standalone: ReadonlySet<string>,
 ): Promise<BlobHash[]> {
-  const hashes = blobs.map(({ digest }) => digest.hash).filter((hash) => !kept.has(hashKey(hash)));
+  const hashes = blobs.map(({ digest }) => digest.hash).filter((hash) => !standalone.has(hashKey(hash)));
   const stats = await own.stat(hashes, { intent: 'keep' });
   return hashes.filter((_, at) => stats[at] !== undefined);
 }
 
 /** Rewrites as standalone those blobs that are collectable on this node. */
-async function keepAll({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
+async function makeStandalone({ own }: MoveDeps, blobs: readonly HeldBlob[]): Promise<void> {
   if (blobs.length === 0) return;
   const stats = await own.stat(
     blobs.map(({ digest }) => digest.hash),

@@ -12,14 +12,14 @@ export interface HeldBlob {
 }
 
 /** Yields the union of the stores' blobs in the partition, window by window in hash order. Fails if any store fails. */
-export async function* compareGroup(
+export async function* comparePartition(
   placement: Pick<Placement, 'bits'>,
   group: number,
   stores: ReadonlyMap<string, Pick<BlobStore, 'list'>>,
 ): AsyncGenerator<readonly HeldBlob[]> {
   const last = group + 1 < 2 ** placement.bits ? lastBefore(placement, group + 1) : undefined;
   const limit = limits.comparisonWindowCountMax;
-  const isBehind = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
+  const isAfter = (hash: BlobHash, end: BlobHash | undefined) => end !== undefined && Buffer.compare(hash, end) > 0;
   for (let after = lastBefore(placement, group); ; ) {
     const lists = await Promise.all(
       [...stores].map(async ([nodeId, store]) => ({ nodeId, digests: await store.list({ after, limit }) })),
@@ -28,12 +28,12 @@ export async function* compareGroup(
     let end = last;
     for (const { digests } of lists) {
       const final = digests.at(-1)?.hash;
-      if (digests.length === limit && final !== undefined && !(end && isBehind(final, end))) end = final;
+      if (digests.length === limit && final !== undefined && !(end && isAfter(final, end))) end = final;
     }
     const held = new Map<string, { readonly digest: Digest; readonly holders: string[] }>();
     for (const { nodeId, digests } of lists) {
       for (const digest of digests) {
-        if (isBehind(digest.hash, end)) break;
+        if (isAfter(digest.hash, end)) break;
         const key = hashKey(digest.hash);
         const known = held.get(key);
         if (known === undefined) held.set(key, { digest, holders: [nodeId] });

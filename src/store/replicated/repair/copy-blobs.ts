@@ -15,7 +15,7 @@ import type { HeldBlob } from './compare-partition.js';
 
 export interface CopyBlobsDeps {
   readonly map: Pick<ClusterMap, 'distance'>;
-  readonly nodes: Pick<NodeStores, 'ask' | 'isResting'>;
+  readonly nodes: Pick<NodeStores, 'ask' | 'isBackedOff'>;
   readonly own: Pick<LocalReplica, 'writeCopy' | 'writeCopies' | 'delete'>;
   /** Reads small blobs from a node, in order. An entry is undefined if the node lacks the blob. */
   readMany(nodeId: string, digests: readonly Digest[]): Promise<(Uint8Array | undefined)[]>;
@@ -40,7 +40,7 @@ interface Batch {
 export async function copyBlobs(
   deps: CopyBlobsDeps,
   blobs: readonly HeldBlob[],
-  { recording, kept }: { readonly recording: Recording; readonly kept: ReadonlySet<string> },
+  { recording, standalone }: { readonly recording: Recording; readonly standalone: ReadonlySet<string> },
   signal: AbortSignal | undefined,
 ): Promise<Digest[]> {
   const isDeleted = ({ hash }: Digest) => recording.deleted.has(hashKey(hash));
@@ -60,8 +60,8 @@ export async function copyBlobs(
       throw error;
     }
   };
-  const isPart = (hash: BlobHash) => (kept.has(hashKey(hash)) ? undefined : true);
-  const copying = batchesOf(deps, blobs, isPart).map(async (batch) => {
+  const isCollectable = (hash: BlobHash) => (standalone.has(hashKey(hash)) ? undefined : true);
+  const copying = batchesOf(deps, blobs, isCollectable).map(async (batch) => {
     // Throttle before taking a permit, so that a throttled move does not block a repair.
     await unlessCanceled(deps.pace(batch.bytes, signal), signal);
     return deps.places.run(() => copy(batch));
@@ -72,7 +72,7 @@ export async function copyBlobs(
 function batchesOf(
   deps: CopyBlobsDeps,
   blobs: readonly HeldBlob[],
-  isPart: (hash: BlobHash) => true | undefined,
+  isCollectable: (hash: BlobHash) => true | undefined,
 ): Batch[] {
   const batches: Batch[] = [];
   /** The batches that can still grow, by node and kind of blob. */
@@ -80,7 +80,7 @@ function batchesOf(
   for (const blob of blobs) {
     const { hash, size } = blob.digest;
     const [nodeId] = holdersOf(deps, blob);
-    const collectable = isPart(hash);
+    const collectable = isCollectable(hash);
     const isSmall = size <= limits.packedBlobBytesMax;
     const name = `${collectable} ${nodeId}`;
     const batch = isSmall ? open.get(name) : undefined;
@@ -98,7 +98,7 @@ function batchesOf(
 
 /** Nearest first, with backed-off nodes last. */
 function holdersOf({ map, nodes }: CopyBlobsDeps, { holders }: HeldBlob): string[] {
-  const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
+  const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isBackedOff(nodeId) ? 8 : 0);
   return [...holders].sort((a, b) => cost(a) - cost(b));
 }
 

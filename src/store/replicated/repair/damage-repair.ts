@@ -9,8 +9,8 @@ import type { BlobHash, Digest } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 import type { Random } from '../../../base/random.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
-import { groupAt } from '../quorum/replica-set.js';
-import { findDeleted, type StaleCopiesDeps } from '../read/hide-deleted.js';
+import { partitionAt } from '../quorum/replica-set.js';
+import { findDeleted, type HideDeletedDeps } from '../read/hide-deleted.js';
 import type { LocalReplica } from '../replica/local-replica.js';
 import { type RepairBlobDeps, repairBlob } from './repair-blob.js';
 
@@ -20,9 +20,9 @@ export interface DamagedReplicas {
   listDamaged(options: ListOptions): Promise<Digest[]>;
 }
 
-export interface DamageRepairDeps extends Pick<StaleCopiesDeps, 'nodes' | 'tombstones'> {
+export interface DamageRepairDeps extends Pick<HideDeletedDeps, 'nodes' | 'tombstones'> {
   readonly map: ClusterMap;
-  readonly behind: RepairBlobDeps['behind'] & StaleCopiesDeps['behind'];
+  readonly behind: RepairBlobDeps['behind'] & HideDeletedDeps['behind'];
   readonly own: Pick<LocalReplica, 'record' | 'drop'>;
   readonly store: DamagedReplicas;
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
@@ -60,11 +60,11 @@ async function repairAll(deps: DamageRepairDeps, signal: AbortSignal): Promise<v
 
 async function repairOne(deps: DamageRepairDeps, hash: BlobHash, signal: AbortSignal): Promise<void> {
   const { map, own } = deps;
-  const recording = own.record(groupAt(map, hash).index);
+  const recording = own.record(partitionAt(map, hash).index);
   try {
     const isDeleted = map.recordsDeletions && (await findDeleted(deps, [hash])).size > 0;
     const isWhole = !isDeleted && (await repairBlob(deps, hash, signal)).isWhole;
-    const { replicas, joining } = groupAt(map, hash).group;
+    const { replicas, joining } = partitionAt(map, hash).group;
     const isHandedOff = isWhole && ![...replicas, ...joining].includes(map.self);
     if (isDeleted || isHandedOff) await own.drop([hash], recording);
   } finally {

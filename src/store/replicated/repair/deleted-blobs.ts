@@ -13,17 +13,17 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import {
-  askReplica,
   isCurrent,
   lackersMin,
   type ReplicaSurveyDeps,
   readStates,
+  surveyReplica,
   weighTombstone,
 } from '../quorum/replica-survey.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import type { HeldBlob } from './compare-partition.js';
 
-export interface GoneBlobsDeps extends ReplicaSurveyDeps {
+export interface DeletedBlobsDeps extends ReplicaSurveyDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'isBehind'>;
   readonly tombstones: Pick<Tombstones, 'find'>;
   /** Whether an unresponsive node is likely to return with its blobs. */
@@ -37,7 +37,7 @@ export interface GoneBlobsDeps extends ReplicaSurveyDeps {
 }
 
 /** Blobs are identified by `hashKey`. */
-export interface GoneBlobs {
+export interface DeletedBlobs {
   readonly gone: ReadonlySet<string>;
   /** Blobs that must be replicated again, each with the current replicas that lack it. */
   readonly underReplicated: ReadonlyMap<string, readonly string[]>;
@@ -48,12 +48,12 @@ export interface GoneBlobs {
 }
 
 /** `read` are the nodes whose listings `blobs` was built from. */
-export async function findGone(
-  deps: GoneBlobsDeps,
+export async function classifyBlobs(
+  deps: DeletedBlobsDeps,
   group: number,
   blobs: readonly HeldBlob[],
   read: readonly string[],
-): Promise<GoneBlobs> {
+): Promise<DeletedBlobs> {
   const { map, tombstones, isExpected, writesSettled } = deps;
   const { replicas, leaving } = map.placement.groups[group]!;
   const asked = replicas.filter((nodeId) => read.includes(nodeId));
@@ -79,20 +79,22 @@ export async function findGone(
   const awaited = unread.find(isExpected);
   const decide = async (hash: BlobHash) => {
     const key = hashKey(hash);
-    const answers = await Promise.all(states.map((replica) => askReplica(deps, replica, hash)));
+    const responses = await Promise.all(states.map((replica) => surveyReplica(deps, replica, hash)));
     const revision = recorded.get(key);
-    const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, answers, revision);
+    const verdict = revision === undefined ? 'stored' : weighTombstone({ replicas }, responses, revision);
     if (verdict !== 'stored' && verdict !== 'deleted' && awaited !== undefined) {
       const message = `waiting for ${awaited} to confirm whether ${formatHash(hash)} was written again after its deletion`;
       found.undecided.set(key, new CairnError('unavailable', message));
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
       found.gone.add(key);
-    } else if (answers.some(({ hasCopy }) => !hasCopy)) {
-      const lackers = answers.filter((answer) => isCurrent(answer) && !answer.hasCopy).map(({ nodeId }) => nodeId);
+    } else if (responses.some(({ hasCopy }) => !hasCopy)) {
+      const lackers = responses
+        .filter((response) => isCurrent(response) && !response.hasCopy)
+        .map(({ nodeId }) => nodeId);
       found.underReplicated.set(key, lackers);
     }
   };
-  const places = new Semaphore(limits.copiesConcurrencyMax);
-  await allDone<unknown[]>(hashes.map((hash) => places.run(() => decide(hash))));
+  const semaphore = new Semaphore(limits.copiesConcurrencyMax);
+  await allDone<unknown[]>(hashes.map((hash) => semaphore.run(() => decide(hash))));
   return found;
 }

@@ -7,12 +7,16 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { majority } from '../placement/placement.js';
 import { type MoveDeps, type MoveProgress, nothingMoved } from './backfill.js';
-import { compareGroup } from './compare-partition.js';
-import { findGone } from './deleted-blobs.js';
+import { comparePartition } from './compare-partition.js';
+import { classifyBlobs } from './deleted-blobs.js';
 import { sendBlobs } from './send-blobs.js';
 
 /** Yields its progress. When it returns, this node has no data of the partition. Rethrows the errors of other nodes. */
-export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortSignal): AsyncGenerator<MoveProgress> {
+export async function* handOffPartition(
+  deps: MoveDeps,
+  group: number,
+  signal?: AbortSignal,
+): AsyncGenerator<MoveProgress> {
   const { map, nodes, own } = deps;
   const { self, placement } = map;
   const { replicas } = placement.groups[group]!;
@@ -26,26 +30,31 @@ export async function* leaveGroup(deps: MoveDeps, group: number, signal?: AbortS
   }
   await deps.keyRecords.leave(group, signal);
   let progress = nothingMoved;
-  for await (const window of compareGroup(placement, group, new Map([[self, own]]))) {
+  for await (const window of comparePartition(placement, group, new Map([[self, own]]))) {
     refuseWhenCanceled(signal);
     const hashes = window.map(({ digest }) => digest.hash);
     // A standalone blob counts as replicated only on nodes where it is standalone too.
-    const kept = await own.stat(hashes, { intent: 'keep' });
-    const answers = await Promise.all(
+    const standalone = await own.stat(hashes, { intent: 'keep' });
+    const responses = await Promise.all(
       others.map(async (nodeId) => ({
         nodeId,
         stats: hashes.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes)),
-        keptThere: kept.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' })),
+        standaloneStats:
+          standalone.length === 0 ? [] : await nodes.ask(nodeId, (store) => store.stat(hashes, { intent: 'keep' })),
       })),
     );
     const held = window.map(({ digest }, at) => ({
       digest,
-      holders: answers
-        .filter(({ stats, keptThere }) => (kept[at] === undefined ? stats : keptThere)[at] !== undefined)
+      holders: responses
+        .filter(
+          ({ stats, standaloneStats }) => (standalone[at] === undefined ? stats : standaloneStats)[at] !== undefined,
+        )
         .map(({ nodeId }) => nodeId),
     }));
     const few = held.filter(({ holders }) => holders.length < majority({ replicas }));
-    const found = hasMissedDeletions ? await unlessCanceled(findGone(deps, group, few, others), signal) : undefined;
+    const found = hasMissedDeletions
+      ? await unlessCanceled(classifyBlobs(deps, group, few, others), signal)
+      : undefined;
     const [awaited] = found?.undecided.values() ?? [];
     if (awaited !== undefined) throw awaited;
     const sent = few.map(({ digest }) => digest).filter(({ hash }) => !found?.gone.has(hashKey(hash)));

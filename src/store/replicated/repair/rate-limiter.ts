@@ -7,7 +7,7 @@ import { limits } from '../../../base/limits.js';
 export class RateLimiter {
   readonly #clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly #bytesPerSecond: () => number | undefined;
-  readonly #turns = new Semaphore(1);
+  readonly #lock = new Semaphore(1);
   /** Bytes that were granted in advance of the rate, as of `#countedAt`. */
   #debtBytes = 0;
   #countedAt = 0;
@@ -20,7 +20,7 @@ export class RateLimiter {
 
   /** Resolves when this many more bytes may be transferred, or when the signal aborts. */
   take(bytes: number, signal?: AbortSignal): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#lock.run(async () => {
       while (!signal?.aborted) {
         const rate = this.#bytesPerSecond();
         const now = this.#clock.monotonic();

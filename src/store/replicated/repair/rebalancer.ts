@@ -13,7 +13,7 @@ import type { KvStore } from '../../../meta/kv.js';
 import { encodeOutcome, type MoveOutcome, movedKey } from '../placement/move-reports.js';
 import { lastBefore, partitionOf } from '../placement/placement.js';
 import { backfillPartition, type MoveDeps } from './backfill.js';
-import { leaveGroup } from './hand-off.js';
+import { handOffPartition } from './hand-off.js';
 
 export interface RebalancerDeps extends MoveDeps {
   readonly kv: Pick<KvStore, 'txn'>;
@@ -34,16 +34,16 @@ interface Move {
 }
 
 /** What backs off after a failure: one partition, or all backfills if this node is out of space. */
-type Obstacle = number | 'room';
+type Obstacle = number | 'no space';
 
 export class Rebalancer {
   readonly #deps: RebalancerDeps;
   readonly #stopping = new AbortController();
-  readonly #underWay = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
+  readonly #inFlight = new Map<number, { readonly kind: Move['kind']; readonly ended: Promise<void> }>();
   /** The number of consecutive failures for each obstacle. */
   readonly #failures = new Map<Obstacle, number>();
   /** The obstacles that are in backoff. */
-  readonly #resting = new Set<Obstacle>();
+  readonly #backedOff = new Set<Obstacle>();
   /** Partitions whose hand-off waits for an upload in flight, which may take hours. */
   readonly #written = new Set<number>();
   /**
@@ -52,7 +52,7 @@ export class Rebalancer {
   readonly #done = new Map<number, number>();
   /** The partitions compared with all their replicas since startup, as `BITS/INDEX`, because a split renumbers them. */
   readonly #compared = new Set<string>();
-  #isInTrouble = false;
+  #isFailing = false;
   #stopFollowing = () => {};
   #checks: Promise<unknown> | undefined;
 
@@ -63,9 +63,9 @@ export class Rebalancer {
   }
 
   start(): void {
-    this.#stopFollowing = this.#deps.map.onChange(() => this.#look());
-    this.#checks = Promise.all([this.#checkRegularly(), this.#reportStrays()]);
-    this.#look();
+    this.#stopFollowing = this.#deps.map.onChange(() => this.#schedule());
+    this.#checks = Promise.all([this.#runAntiEntropy(), this.#reportStrays()]);
+    this.#schedule();
   }
 
   /** Whether the comparisons that `needsComparison` requires have finished. */
@@ -85,29 +85,29 @@ export class Rebalancer {
     this.#stopping.abort();
     this.#stopFollowing();
     await this.#checks;
-    await Promise.all([...this.#underWay.values()].map(({ ended }) => ended));
+    await Promise.all([...this.#inFlight.values()].map(({ ended }) => ended));
   }
 
-  #look(): void {
+  #schedule(): void {
     const { map } = this.#deps;
     if (this.#stopping.signal.aborted || !map.isCurrent) return;
     const isShown = (group: number) => (this.#done.get(group) ?? 0) <= map.revision;
     for (const move of this.#due()) {
       if (!this.#hasSlot(move)) continue;
-      if (this.#underWay.has(move.group) || this.#resting.has(move.group) || !isShown(move.group)) continue;
-      if (move.kind !== 'leave' && this.#resting.has('room')) continue;
+      if (this.#inFlight.has(move.group) || this.#backedOff.has(move.group) || !isShown(move.group)) continue;
+      if (move.kind !== 'leave' && this.#backedOff.has('no space')) continue;
       if (move.kind === 'leave' && this.#isWritten(move.group)) continue;
       const moving = this.#move(move).finally(() => {
-        this.#underWay.delete(move.group);
-        this.#look();
+        this.#inFlight.delete(move.group);
+        this.#schedule();
       });
-      this.#underWay.set(move.group, { kind: move.kind, ended: moving });
+      this.#inFlight.set(move.group, { kind: move.kind, ended: moving });
     }
   }
 
   /** Joins may be throttled, so they have their own slots, and a repair never waits for them. */
   #hasSlot({ kind }: Move): boolean {
-    const rivals = [...this.#underWay.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
+    const rivals = [...this.#inFlight.values()].filter((other) => (other.kind === 'join') === (kind === 'join'));
     return rivals.length < limits.partitionMovesConcurrencyMax;
   }
 
@@ -119,7 +119,7 @@ export class Rebalancer {
     this.#written.add(group);
     void own.writesSettled(group).then(() => {
       this.#written.delete(group);
-      this.#look();
+      this.#schedule();
     });
     return true;
   }
@@ -150,27 +150,27 @@ export class Rebalancer {
     try {
       this.#done.set(group, await (kind === 'leave' ? this.#leave(group) : this.#fill(group)));
       this.#failures.delete(group);
-      if (kind !== 'leave') this.#failures.delete('room');
-      this.#isInTrouble = false;
+      if (kind !== 'leave') this.#failures.delete('no space');
+      this.#isFailing = false;
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
-      if (!this.#isInTrouble) this.#deps.onFailed(error);
-      this.#isInTrouble = true;
-      this.#rest(errorCode(error) === 'no_space' ? 'room' : group);
+      if (!this.#isFailing) this.#deps.onFailed(error);
+      this.#isFailing = true;
+      this.#backOff(errorCode(error) === 'no_space' ? 'no space' : group);
     }
   }
 
-  #rest(obstacle: Obstacle): void {
+  #backOff(obstacle: Obstacle): void {
     // Concurrent moves may fail on the same obstacle.
-    if (this.#resting.has(obstacle)) return;
+    if (this.#backedOff.has(obstacle)) return;
     const { clock, random } = this.#deps;
     const failures = this.#failures.get(obstacle) ?? 0;
     this.#failures.set(obstacle, failures + 1);
-    this.#resting.add(obstacle);
-    const range = obstacle === 'room' ? limits.freeSpaceRetryMilliseconds : limits.moveRetryMilliseconds;
+    this.#backedOff.add(obstacle);
+    const range = obstacle === 'no space' ? limits.freeSpaceRetryMilliseconds : limits.moveRetryMilliseconds;
     clock.after(backoff(failures, range, random), () => {
-      this.#resting.delete(obstacle);
-      this.#look();
+      this.#backedOff.delete(obstacle);
+      this.#schedule();
     });
   }
 
@@ -183,7 +183,7 @@ export class Rebalancer {
     for (;;) {
       const { bits, groups } = map.placement;
       const areAllUp = groups[group]!.replicas.every((nodeId) => map.isUp(nodeId));
-      const revision = await whole(backfillPartition(this.#deps, group, signal));
+      const revision = await runToEnd(backfillPartition(this.#deps, group, signal));
       if (areAllUp) this.#compared.add(`${bits}/${group}`);
       if (revision !== undefined) return revision;
       refuseWhenCanceled(signal);
@@ -191,7 +191,7 @@ export class Rebalancer {
   }
 
   async #leave(group: number): Promise<number> {
-    await whole(leaveGroup(this.#deps, group, this.#stopping.signal));
+    await runToEnd(handOffPartition(this.#deps, group, this.#stopping.signal));
     return this.#report(group, 'left');
   }
 
@@ -201,7 +201,7 @@ export class Rebalancer {
   }
 
   /** Anti-entropy: compares the partitions round-robin, each at least once per `antiEntropyMilliseconds`. */
-  async #checkRegularly(): Promise<void> {
+  async #runAntiEntropy(): Promise<void> {
     const { map, clock, onFailed } = this.#deps;
     const { signal } = this.#stopping;
     for (let turn = 1; ; turn++) {
@@ -211,7 +211,7 @@ export class Rebalancer {
       const { groups } = map.placement;
       const group = turn % groups.length;
       try {
-        const isFree = map.isCurrent && !this.#underWay.has(group);
+        const isFree = map.isCurrent && !this.#inFlight.has(group);
         if (isFree && groups[group]!.replicas.includes(map.self)) await this.#fill(group);
       } catch (error) {
         if (!signal.aborted) onFailed(error);
@@ -227,7 +227,7 @@ export class Rebalancer {
     const { signal } = this.#stopping;
     for (let isKnown = false; !signal.aborted && (!isKnown || hasOldBlobs()); ) {
       try {
-        await this.#lookForStrays();
+        await this.#scanForStrays();
         isKnown = true;
       } catch (error) {
         if (!signal.aborted) onFailed(error);
@@ -236,7 +236,7 @@ export class Rebalancer {
     }
   }
 
-  async #lookForStrays(): Promise<void> {
+  async #scanForStrays(): Promise<void> {
     const { map, onInPlace } = this.#deps;
     // There is no placement yet.
     if (map.placement.groups.every(({ replicas }) => replicas.length === 0)) return;
@@ -255,13 +255,13 @@ export class Rebalancer {
   async #hasSome(group: number): Promise<boolean> {
     const { map, own, keyRecords } = this.#deps;
     const [first] = await own.list({ after: lastBefore(map.placement, group), limit: 1 });
-    const isBlobThere = first !== undefined && partitionOf(map.placement, first.hash) === group;
-    return isBlobThere || keyRecords.hasOwn(group, this.#stopping.signal);
+    const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === group;
+    return hasBlob || keyRecords.hasOwn(group, this.#stopping.signal);
   }
 }
 
 /** Runs a move to its end. */
-async function whole<T>(steps: AsyncGenerator<unknown, T>): Promise<T> {
+async function runToEnd<T>(steps: AsyncGenerator<unknown, T>): Promise<T> {
   for (;;) {
     const step = await steps.next();
     if (step.done) return step.value;

@@ -4,7 +4,7 @@ import { refuseWhenCanceled } from '../../../base/async/interruptible.js';
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobHash } from '../../../base/digest.js';
 import { type ChunkCondition, isWholeIn } from '../../../cluster/recovery.js';
-import { isSilence, type NodeStores } from '../peers/node-stores.js';
+import { isUnreachable, type NodeStores } from '../peers/node-stores.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
@@ -21,34 +21,34 @@ export async function repairBlob(deps: RepairBlobDeps, hash: BlobHash, signal: A
   const { map, nodes, behind } = deps;
   const group = partitionOf(map.placement, hash);
   const { replicas, joining, leaving } = map.placement.groups[group]!;
-  const whole: string[] = [];
+  const intact: string[] = [];
   const standalone = new Set<string>();
   const lacking: string[] = [];
-  const look = async (nodeId: string) => {
+  const verify = async (nodeId: string) => {
     try {
       const isWhole = await nodes.ask(nodeId, (store) => isWholeIn(store, hash, signal));
       const [kept] = isWhole ? await nodes.ask(nodeId, (store) => store.stat([hash], { intent: 'keep' })) : [];
       if (kept !== undefined) standalone.add(nodeId);
-      (isWhole ? whole : lacking).push(nodeId);
+      (isWhole ? intact : lacking).push(nodeId);
     } catch (error) {
       refuseWhenCanceled(signal);
-      if (!isSilence(error)) lacking.push(nodeId);
+      if (!isUnreachable(error)) lacking.push(nodeId);
     }
   };
-  await Promise.all([...replicas, ...joining, ...leaving].map(look));
+  await Promise.all([...replicas, ...joining, ...leaving].map(verify));
   // Prefer a standalone source. A replica that missed a standalone write may have the blob as collectable, and copies
   // of that could be garbage-collected.
-  const isPart = (nodeId: string) => Number(!standalone.has(nodeId));
-  const [source] = whole.sort((a, b) => isPart(a) - isPart(b) || map.distance(a) - map.distance(b));
+  const isCollectable = (nodeId: string) => Number(!standalone.has(nodeId));
+  const [source] = intact.sort((a, b) => isCollectable(a) - isCollectable(b) || map.distance(a) - map.distance(b));
   if (source === undefined) return { isWhole: false, mendedCopies: 0 };
   const wanting = lacking.filter((nodeId) => !leaving.includes(nodeId));
-  const mended: string[] = [];
+  const repaired: string[] = [];
   for (const nodeId of wanting.filter((each) => map.takesWrites(each))) {
-    if (await copyTo(deps, nodeId, source, hash, signal)) mended.push(nodeId);
+    if (await copyTo(deps, nodeId, source, hash, signal)) repaired.push(nodeId);
   }
-  const missed = wanting.filter((nodeId) => !mended.includes(nodeId));
+  const missed = wanting.filter((nodeId) => !repaired.includes(nodeId));
   await behind.note(() => missed.map((nodeId) => ({ nodeId, group })));
-  return { isWhole: true, mendedCopies: mended.length };
+  return { isWhole: true, mendedCopies: repaired.length };
 }
 
 async function copyTo(

@@ -10,7 +10,7 @@ import { decodeJsonRow, encodeJsonRow } from '../../../meta/json-row.js';
 import { textKey, unchanged } from '../../../meta/keys.js';
 import type { KvStore, Operation } from '../../../meta/kv.js';
 
-export interface RebalancingCopiesDeps {
+export interface ReplicaRebalancingDeps {
   readonly kv: Pick<KvStore, 'txn'>;
   /** The rows under `cluster/`. */
   readonly rows: Pick<FollowedRows, 'get'>;
@@ -35,9 +35,9 @@ interface RebalanceRow {
 const rebalanceKey = 'cluster/rebalance';
 
 export class ReplicaRebalancing implements Rebalancing {
-  readonly #deps: RebalancingCopiesDeps;
+  readonly #deps: ReplicaRebalancingDeps;
 
-  constructor(deps: RebalancingCopiesDeps) {
+  constructor(deps: ReplicaRebalancingDeps) {
     this.#deps = deps;
   }
 

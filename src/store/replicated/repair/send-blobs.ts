@@ -57,6 +57,6 @@ interface OpenCopy {
 
 /** Opens a blob for copying, with its collectable flag. Undefined if it is missing. The caller closes the handle. */
 export async function openCopy(store: Pick<BlobStore, 'stat' | 'open'>, hash: BlobHash): Promise<OpenCopy | undefined> {
-  const [[kept], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
-  return handle && { handle, collectable: kept === undefined ? true : undefined };
+  const [[standalone], handle] = await Promise.all([store.stat([hash], { intent: 'keep' }), store.open(hash)]);
+  return handle && { handle, collectable: standalone === undefined ? true : undefined };
 }

@@ -8,15 +8,15 @@ export interface DeleteParticipant {
    * Hides the blobs from callers that would rely on them, until `commitDelete`. Returns the blobs that the node
    * refuses.
    */
-  condemn(sweep: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
+  condemn(transaction: string, blobs: readonly BlobHash[], cause?: DeletionCause): Promise<BlobHash[]>;
   /** The vote: returns the blobs that this node's clients or writes in progress hold. */
   findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]>;
   /** Deletes these blobs, and aborts the delete of the transaction's other blobs. */
-  endSweep(sweep: string, unneeded: readonly BlobHash[]): Promise<SweptBlobs>;
+  endSweep(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult>;
 }
 
 /** A blob in neither list did not exist. */
-export interface SweptBlobs {
+export interface CommitResult {
   readonly deleted: readonly BlobHash[];
   /** Not deleted, because they were written again or the node has aborted the transaction. */
   readonly spared: readonly BlobHash[];

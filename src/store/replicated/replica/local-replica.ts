@@ -25,9 +25,9 @@ import type { ReplicaStatOptions } from '../../../base/replica-store.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import { partitionOf } from '../placement/placement.js';
 import { writeAdmitted } from '../quorum/deferred-blobs.js';
-import { ChangesUnderWay } from '../quorum/in-flight-changes.js';
-import type { DeleteParticipant, SweptBlobs } from './delete-participant.js';
-import { type CondemnedBlobsOptions, PendingDeletes } from './pending-deletes.js';
+import { InFlightChanges } from '../quorum/in-flight-changes.js';
+import type { CommitResult, DeleteParticipant } from './delete-participant.js';
+import { PendingDeletes, type PendingDeletesOptions } from './pending-deletes.js';
 
 /** The blobs of a partition that were written or deleted since the recording began, by `hashKey`. */
 export interface Recording {
@@ -47,11 +47,11 @@ export interface LocalReplicaDeps {
   readonly map: Pick<ClusterMap, 'self' | 'placement' | 'onChange'>;
   readonly clock: Pick<Clock, 'after'>;
   /** See `PendingDeletesOptions`. */
-  readonly onDeleteLost: CondemnedBlobsOptions['onLost'];
+  readonly onDeleteLost: PendingDeletesOptions['onLost'];
   /** Undefined unless the store is a cache. */
   readonly leases?: StoredLeases | undefined;
   /** See `PendingDeletesOptions`. */
-  readonly pendingDeletesCount?: CondemnedBlobsOptions['count'];
+  readonly pendingDeletesCount?: PendingDeletesOptions['count'];
 }
 
 /** The leases of a cache: see `gc/leases.ts`. */
@@ -78,17 +78,17 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
   readonly #map: LocalReplicaDeps['map'];
   readonly #clock: Pick<Clock, 'after'>;
   readonly #recordings = new Set<OpenRecording>();
-  readonly #writes = new ChangesUnderWay();
+  readonly #writes = new InFlightChanges();
   /** A write of one of their blobs waits for them. */
   readonly #deletions = new Set<Deletion>();
-  readonly #condemned: PendingDeletes;
+  readonly #pendingDeletes: PendingDeletes;
   readonly #leases: StoredLeases | undefined;
   #changesCount = 0;
 
   constructor({ store, map, clock, onDeleteLost, leases, pendingDeletesCount }: LocalReplicaDeps) {
     super(store);
     this.#leases = leases;
-    this.#condemned = new PendingDeletes({ clock, onLost: onDeleteLost, count: pendingDeletesCount });
+    this.#pendingDeletes = new PendingDeletes({ clock, onLost: onDeleteLost, count: pendingDeletesCount });
     this.#map = map;
     this.#clock = clock;
   }
@@ -153,44 +153,51 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     }
   }
 
-  async condemn(sweep: string, blobs: readonly BlobHash[], cause: DeletionCause = 'unneeded'): Promise<BlobHash[]> {
-    if (this.#condemned.isFull) return [...blobs];
-    this.#condemned.begin(sweep, cause);
-    const [stats, kept] = await Promise.all([this.store.stat(blobs), this.store.stat(blobs, { intent: 'keep' })]).catch(
-      (error: unknown) => {
-        this.#condemned.end(sweep);
-        throw error;
-      },
-    );
+  async condemn(
+    transaction: string,
+    blobs: readonly BlobHash[],
+    cause: DeletionCause = 'unneeded',
+  ): Promise<BlobHash[]> {
+    if (this.#pendingDeletes.isFull) return [...blobs];
+    this.#pendingDeletes.begin(transaction, cause);
+    const [stats, standalone] = await Promise.all([
+      this.store.stat(blobs),
+      this.store.stat(blobs, { intent: 'keep' }),
+    ]).catch((error: unknown) => {
+      this.#pendingDeletes.end(transaction);
+      throw error;
+    });
     const written = this.#writtenNow();
     const staying = blobs.filter((blob, at) => {
       // A concurrent write counts as happening after an explicit delete.
       if (cause === 'ordered') return false;
-      if (written.has(hashKey(blob)) || this.#condemned.has(blob)) return true;
-      if (cause === 'unneeded') return kept[at] !== undefined;
-      const isPart = stats[at] !== undefined && kept[at] === undefined;
-      return isPart || this.#leases === undefined || this.#leases.secondsSince(blob) < cause.unusedSeconds;
+      if (written.has(hashKey(blob)) || this.#pendingDeletes.has(blob)) return true;
+      if (cause === 'unneeded') return standalone[at] !== undefined;
+      const isCollectable = stats[at] !== undefined && standalone[at] === undefined;
+      return isCollectable || this.#leases === undefined || this.#leases.secondsSince(blob) < cause.unusedSeconds;
     });
-    const going = blobs.filter((blob) => !staying.includes(blob));
-    if (going.length > 0) this.#condemned.condemn(sweep, going);
-    else this.#condemned.end(sweep);
+    const deletable = blobs.filter((blob) => !staying.includes(blob));
+    if (deletable.length > 0) this.#pendingDeletes.condemn(transaction, deletable);
+    else this.#pendingDeletes.end(transaction);
     return staying;
   }
 
-  async endSweep(sweep: string, unneeded: readonly BlobHash[]): Promise<SweptBlobs> {
-    const cause = this.#condemned.causeOf(sweep);
+  async endSweep(transaction: string, unreachable: readonly BlobHash[]): Promise<CommitResult> {
+    const cause = this.#pendingDeletes.causeOf(transaction);
     const written = cause === 'ordered' ? new Set() : this.#writtenNow();
-    const going = this.#condemned.left(sweep, unneeded).filter((blob) => !written.has(hashKey(blob)));
+    const deletable = this.#pendingDeletes.left(transaction, unreachable).filter((blob) => !written.has(hashKey(blob)));
     const collectableOnly = cause === 'unneeded' || undefined;
     try {
-      const wasThere =
-        going.length === 0 ? [] : await this.#whileWritersWait(going, () => this.delete(going, { collectableOnly }));
+      const existed =
+        deletable.length === 0
+          ? []
+          : await this.#whileWritersWait(deletable, () => this.delete(deletable, { collectableOnly }));
       return {
-        deleted: going.filter((_, at) => wasThere[at]),
-        spared: unneeded.filter((blob) => !going.includes(blob)),
+        deleted: deletable.filter((_, at) => existed[at]),
+        spared: unreachable.filter((blob) => !deletable.includes(blob)),
       };
     } finally {
-      this.#condemned.end(sweep);
+      this.#pendingDeletes.end(transaction);
     }
   }
 
@@ -202,9 +209,9 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     // Grant the lease before the lookup: then either the evictor sees the lease, or this caller misses the blob.
     if (options?.reliedOn) this.#leases?.give(hashes);
     if (options?.intent !== 'hold' && !options?.reliedOn) return super.stat(hashes, options);
-    await this.#condemned.decided(hashes);
+    await this.#pendingDeletes.decided(hashes);
     const stats = await super.stat(hashes, options);
-    return stats.map((stat, at) => (this.#condemned.has(hashes[at]!) ? undefined : stat));
+    return stats.map((stat, at) => (this.#pendingDeletes.has(hashes[at]!) ? undefined : stat));
   }
 
   /**
@@ -245,18 +252,18 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
 
   override async delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
     // Record first, so that a concurrent backfill cannot miss the delete.
-    this.#note(hashes, 'deleted', 'written');
+    this.#record(hashes, 'deleted', 'written');
     return this.#counted(super.delete(hashes, options));
   }
 
   /** Called once the blobs are visible. */
   #stored(hashes: readonly BlobHash[]): void {
     this.#changesCount++;
-    this.#condemned.spare(hashes);
-    this.#note(hashes, 'written', 'deleted');
+    this.#pendingDeletes.abortFor(hashes);
+    this.#record(hashes, 'written', 'deleted');
   }
 
-  #note(hashes: readonly BlobHash[], what: 'written' | 'deleted', opposite: 'written' | 'deleted'): void {
+  #record(hashes: readonly BlobHash[], what: 'written' | 'deleted', opposite: 'written' | 'deleted'): void {
     if (this.#recordings.size === 0) return;
     for (const hash of hashes) {
       const group = partitionOf(this.#map.placement, hash);
@@ -279,12 +286,12 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
    * there is at least one such blob; the others are deferred. Fails with `conflict` if none belongs here.
    */
   async #admit<T>(hashes: readonly BlobHash[], write: (admitted: readonly number[]) => Promise<T>): Promise<T> {
-    const isWelcome = () => hashes.length === 0 || hashes.some((hash) => this.#keeps(hash));
+    const isReplicaForAny = () => hashes.length === 0 || hashes.some((hash) => this.#keeps(hash));
     const onChange = (listener: () => void) => this.#map.onChange(listener);
     const isFree = (hash: BlobHash) => this.#keeps(hash) && this.#deletionOf(hash) === undefined;
     for (;;) {
       // The sender may have a newer placement, which this node will see shortly.
-      if (!(await untilTrue(isWelcome, onChange, this.#clock, limits.placementLagMilliseconds))) {
+      if (!(await untilTrue(isReplicaForAny, onChange, this.#clock, limits.placementLagMilliseconds))) {
         throw new CairnError(
           'conflict',
           `${this.#map.self} is not a replica for these blobs: the sender's placement is outdated`,
@@ -302,7 +309,7 @@ export class LocalReplica extends ForwardingStore implements Pick<DeleteParticip
     write: (admitted: readonly number[]) => Promise<T>,
   ): Promise<T> {
     const some = admitted.length === hashes.length ? hashes : admitted.map((at) => hashes[at]!);
-    this.#condemned.spare(some);
+    this.#pendingDeletes.abortFor(some);
     const writing = write(admitted).then((result) => {
       this.#stored(some);
       return result;

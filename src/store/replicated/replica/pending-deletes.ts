@@ -9,14 +9,14 @@ import type { BlobHash } from '../../../base/digest.js';
 import { hashKey } from '../../../base/digest.js';
 import { limits } from '../../../base/limits.js';
 
-interface Sweep {
+interface DeleteTransaction {
   readonly cause: DeletionCause;
   /** By `hashKey`. */
   blobs: Map<string, BlobHash>;
   readonly ending: AbortController;
 }
 
-export interface CondemnedBlobsOptions {
+export interface PendingDeletesOptions {
   readonly clock: Pick<Clock, 'after'>;
   /**
    * Called before a timed-out transaction is aborted, since other replicas may have committed it. Retried on failure.
@@ -29,82 +29,83 @@ export interface CondemnedBlobsOptions {
 }
 
 export class PendingDeletes {
-  readonly #options: CondemnedBlobsOptions;
-  readonly #sweeps = new Map<string, Sweep>();
+  readonly #options: PendingDeletesOptions;
+  readonly #transactions = new Map<string, DeleteTransaction>();
 
-  constructor(options: CondemnedBlobsOptions) {
+  constructor(options: PendingDeletesOptions) {
     this.#options = options;
   }
 
   get isFull(): boolean {
-    return this.#sweeps.size >= limits.pendingDeletesCountMax;
+    return this.#transactions.size >= limits.pendingDeletesCountMax;
   }
 
   has(blob: BlobHash): boolean {
-    if (this.#sweeps.size === 0) return false;
+    if (this.#transactions.size === 0) return false;
     const key = hashKey(blob);
-    return [...this.#sweeps.values()].some(({ blobs }) => blobs.has(key));
+    return [...this.#transactions.values()].some(({ blobs }) => blobs.has(key));
   }
 
   /** Call this before choosing the blobs to prepare, so that workers consult this thread from then on. */
   begin(name: string, cause: DeletionCause): void {
-    const sweep: Sweep = { cause, blobs: new Map(), ending: new AbortController() };
+    const transaction: DeleteTransaction = { cause, blobs: new Map(), ending: new AbortController() };
     // Any number of lookups may wait for the transaction.
-    setMaxListeners(0, sweep.ending.signal);
-    this.#sweeps.set(name, sweep);
-    this.#tellCount();
-    void this.#endWhenLost(name, sweep);
+    setMaxListeners(0, transaction.ending.signal);
+    this.#transactions.set(name, transaction);
+    this.#publishCount();
+    void this.#abortOnTimeout(name, transaction);
   }
 
   condemn(name: string, blobs: readonly BlobHash[]): void {
-    const sweep = this.#sweeps.get(name);
-    if (sweep !== undefined) sweep.blobs = new Map(blobs.map((blob) => [hashKey(blob), blob]));
+    const transaction = this.#transactions.get(name);
+    if (transaction !== undefined) transaction.blobs = new Map(blobs.map((blob) => [hashKey(blob), blob]));
   }
 
-  #tellCount(): void {
+  #publishCount(): void {
     const { count } = this.#options;
-    if (count !== undefined) Atomics.store(count, 0, this.#sweeps.size);
+    if (count !== undefined) Atomics.store(count, 0, this.#transactions.size);
   }
 
   /** Never rejects. */
-  async #endWhenLost(name: string, sweep: Sweep): Promise<void> {
+  async #abortOnTimeout(name: string, transaction: DeleteTransaction): Promise<void> {
     const { clock, onLost } = this.#options;
-    const { signal } = sweep.ending;
+    const { signal } = transaction.ending;
     for (;;) {
       await sleep(clock, limits.pendingDeleteMilliseconds, signal);
       if (signal.aborted) return;
-      const isNoted = await onLost([...sweep.blobs.values()]).then(
+      const isMarked = await onLost([...transaction.blobs.values()]).then(
         () => true,
         () => false,
       );
-      if (isNoted) return this.end(name);
+      if (isMarked) return this.end(name);
     }
   }
 
   /** Undefined if the transaction has ended. */
   causeOf(name: string): DeletionCause | undefined {
-    return this.#sweeps.get(name)?.cause;
+    return this.#transactions.get(name)?.cause;
   }
 
   /** Returns the blobs that are still prepared in the transaction. */
   left(name: string, blobs: readonly BlobHash[]): BlobHash[] {
-    const sweep = this.#sweeps.get(name);
-    return sweep === undefined ? [] : blobs.filter((blob) => sweep.blobs.has(hashKey(blob)));
+    const transaction = this.#transactions.get(name);
+    return transaction === undefined ? [] : blobs.filter((blob) => transaction.blobs.has(hashKey(blob)));
   }
 
-  spare(blobs: readonly BlobHash[]): void {
-    for (const sweep of this.#sweeps.values()) for (const blob of blobs) sweep.blobs.delete(hashKey(blob));
+  abortFor(blobs: readonly BlobHash[]): void {
+    for (const transaction of this.#transactions.values())
+      for (const blob of blobs) transaction.blobs.delete(hashKey(blob));
   }
 
   end(name: string): void {
-    this.#sweeps.get(name)?.ending.abort();
-    this.#sweeps.delete(name);
-    this.#tellCount();
+    this.#transactions.get(name)?.ending.abort();
+    this.#transactions.delete(name);
+    this.#publishCount();
   }
 
   /** Waits for the outcome of each transaction that has prepared one of the blobs, up to a timeout. */
   async decided(asked: readonly BlobHash[]): Promise<void> {
-    for (const { blobs, ending } of [...this.#sweeps.values()]) {
+    for (const { blobs, ending } of [...this.#transactions.values()]) {
       if (!asked.some((blob) => blobs.has(hashKey(blob)))) continue;
       await sleep(this.#options.clock, limits.pendingDeleteWaitMilliseconds, ending.signal);
     }

@@ -8,14 +8,14 @@ import type { NamedBlob, WriteManyOptions, WriteResult } from '../../../base/blo
 import { nextTurn } from '../../../base/clock.js';
 import type { CairnError } from '../../../base/errors.js';
 import type { NodeStores } from '../peers/node-stores.js';
-import { isPutOff } from '../quorum/deferred-blobs.js';
+import { isDeferred } from '../quorum/deferred-blobs.js';
 
 export class NodeWrites {
   readonly #self: string;
   readonly #nodes: Pick<NodeStores, 'ask'>;
   /** The batches of collectable and of standalone blobs, by node id. */
-  readonly #parts = new Map<string, BatchedWrites>();
-  readonly #others = new Map<string, BatchedWrites>();
+  readonly #collectable = new Map<string, BatchedWrites>();
+  readonly #standalone = new Map<string, BatchedWrites>();
   /** The functions that send the current batches. */
   #due: (() => void)[] = [];
 
@@ -43,26 +43,26 @@ export class NodeWrites {
     blobs: readonly NamedBlob[],
     { collectable, signal }: Pick<WriteManyOptions, 'collectable' | 'signal'>,
   ): Promise<(WriteResult | CairnError)[]> {
-    const answers = await this.#gathered(nodeId, collectable).writeMany(blobs, signal);
-    const putOff = answers.flatMap((answer, at) => (isPutOff(answer) ? [at] : []));
-    if (putOff.length === 0) return answers;
-    const some = putOff.map((at) => blobs[at]!);
+    const results = await this.#batch(nodeId, collectable).writeMany(blobs, signal);
+    const deferred = results.flatMap((result, at) => (isDeferred(result) ? [at] : []));
+    if (deferred.length === 0) return results;
+    const some = deferred.map((at) => blobs[at]!);
     const late = await this.#nodes.ask(nodeId, (store) => store.writeMany(some, { collectable, signal }));
-    for (const [i, at] of putOff.entries()) answers[at] = late[i]!;
-    return answers;
+    for (const [i, at] of deferred.entries()) results[at] = late[i]!;
+    return results;
   }
 
-  #gathered(nodeId: string, collectable: true | undefined): BatchedWrites {
-    const byNode = collectable ? this.#parts : this.#others;
-    let gathered = byNode.get(nodeId);
-    if (gathered === undefined) {
-      gathered = new BatchedWrites(
+  #batch(nodeId: string, collectable: true | undefined): BatchedWrites {
+    const byNode = collectable ? this.#collectable : this.#standalone;
+    let batch = byNode.get(nodeId);
+    if (batch === undefined) {
+      batch = new BatchedWrites(
         (blobs, signal) => this.#nodes.ask(nodeId, (store) => store.writeMany(blobs, { collectable, signal })),
         (send) => this.#sendLater(send),
       );
-      byNode.set(nodeId, gathered);
+      byNode.set(nodeId, batch);
     }
-    return gathered;
+    return batch;
   }
 
   /** Sends all nodes' batches together, so that a delete of the same blob is ordered the same way on every replica. */

@@ -7,7 +7,7 @@ import { limits } from '../../../base/limits.js';
 import { tooSlow } from '../peers/node-stores.js';
 
 /** The stall timeout is measured in this many steps, so that a pause of this process costs a reader only one step. */
-const patienceParts = 4;
+const stallStepsCount = 4;
 
 interface Reader {
   /** Resolves the reader's pending `next`; undefined while the reader is processing a piece. */
@@ -28,7 +28,7 @@ export class SharedSource {
   readonly #source: Interruptible;
   readonly #clock: Pick<Clock, 'after'>;
   readonly #readers = new Set<Reader>();
-  #cancelPatience: (() => void) | undefined;
+  #cancelStallTimer: (() => void) | undefined;
   #failure: { readonly reason: unknown } | undefined;
 
   constructor(source: AsyncIterable<Uint8Array>, clock: Pick<Clock, 'after'>) {
@@ -47,7 +47,7 @@ export class SharedSource {
     this.#readers.add(reader);
     const leave = () => {
       this.#readers.delete(reader);
-      this.#goOn();
+      this.#advance();
     };
     const pieces: AsyncIterable<Uint8Array> = {
       [Symbol.asyncIterator]: () => ({
@@ -55,7 +55,7 @@ export class SharedSource {
           if (!this.#readers.has(reader)) return Promise.reject(tooSlow);
           return new Promise((resolve) => {
             reader.take = resolve;
-            this.#goOn();
+            this.#advance();
           });
         },
         async return() {
@@ -69,19 +69,19 @@ export class SharedSource {
 
   /** Stops waiting for the source. */
   abandon(): void {
-    this.#cancelPatience?.();
+    this.#cancelStallTimer?.();
     this.#source.abandon();
   }
 
-  #goOn(): void {
+  #advance(): void {
     const waiting = [...this.#readers].filter(({ take }) => take !== undefined);
     if (waiting.length === 0) return;
     if (waiting.length < this.#readers.size) {
-      if (this.#cancelPatience === undefined) this.#bePatient(patienceParts);
+      if (this.#cancelStallTimer === undefined) this.#startStallTimer(stallStepsCount);
       return;
     }
-    this.#cancelPatience?.();
-    this.#cancelPatience = undefined;
+    this.#cancelStallTimer?.();
+    this.#cancelStallTimer = undefined;
     const next = this.#source.next().then(
       (value): IteratorResult<Uint8Array> => (value === undefined ? { done: true, value } : { done: false, value }),
       (reason) => {
@@ -96,20 +96,20 @@ export class SharedSource {
     }
   }
 
-  #bePatient(parts: number): void {
-    this.#cancelPatience = this.#clock.after(limits.copyStallMillisecondsMax / patienceParts, () => {
-      if (parts > 1) this.#bePatient(parts - 1);
-      else this.#leaveSlowBehind();
+  #startStallTimer(steps: number): void {
+    this.#cancelStallTimer = this.#clock.after(limits.copyStallMillisecondsMax / stallStepsCount, () => {
+      if (steps > 1) this.#startStallTimer(steps - 1);
+      else this.#dropStalled();
     });
   }
 
-  #leaveSlowBehind(): void {
-    this.#cancelPatience = undefined;
+  #dropStalled(): void {
+    this.#cancelStallTimer = undefined;
     for (const reader of this.#readers) {
       if (reader.take !== undefined) continue;
       this.#readers.delete(reader);
       reader.leaving.abort(tooSlow);
     }
-    this.#goOn();
+    this.#advance();
   }
 }

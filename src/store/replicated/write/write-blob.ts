@@ -13,13 +13,13 @@ import { limits } from '../../../base/limits.js';
 import { refuseMoreReplicas } from '../../../base/replicas-min.js';
 import { digestBlob } from '../../../lib/blake3/hasher.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
-import { groupAt } from '../quorum/replica-set.js';
-import { findOnMost } from '../read/find-replicas.js';
+import { partitionAt } from '../quorum/replica-set.js';
+import { findOnQuorum } from '../read/find-replicas.js';
 import { SharedSource } from './shared-source.js';
-import { type WriteCopiesDeps, type WriteCopy, writeCopies, writeManyCopies } from './write-quorum.js';
+import { type QuorumWriteDeps, type ReplicaWriter, writeManyQuorum, writeQuorum } from './write-quorum.js';
 
 export async function writeBlob(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   source: BlobSource,
   options: WriteOptions,
 ): Promise<WriteResult> {
@@ -35,10 +35,10 @@ export async function writeBlob(
   }
   const start = await readStart(source, limits.packedBlobBytesMax, signal);
   if (start.isWhole) return writeBytes(deps, start.bytes, options);
-  return writeUnnamed(deps, start, options).finally(() => start.close());
+  return stageAndReplicate(deps, start, options).finally(() => start.close());
 }
 
-async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
+async function writeBytes(deps: QuorumWriteDeps, bytes: Uint8Array, options: WriteOptions): Promise<WriteResult> {
   const { expect, collectable } = options;
   const digest = digestBlob(bytes);
   checkExpected(expect, digest);
@@ -46,11 +46,11 @@ async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: Wri
   // Every store has the empty blob.
   if (digest.size === 0) return nodes.ask(map.self, (store) => store.write(bytes));
   if (digest.size <= limits.packedBlobBytesMax) {
-    const [answer] = await writeManyCopies(deps, [{ digest, bytes }], options);
-    if (answer instanceof CairnError) throw answer;
-    return answer!;
+    const [result] = await writeManyQuorum(deps, [{ digest, bytes }], options);
+    if (result instanceof CairnError) throw result;
+    return result!;
   }
-  return writeCopies(
+  return writeQuorum(
     deps,
     digest.hash,
     options,
@@ -59,12 +59,12 @@ async function writeBytes(deps: WriteCopiesDeps, bytes: Uint8Array, options: Wri
 }
 
 async function findPresent(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   expect: ExpectedBlob,
   { collectable, copiesMin }: WriteOptions,
 ): Promise<WriteResult | undefined> {
   const reliance: StatOptions = { intent: collectable ? 'hold' : 'keep', copiesMin };
-  const [present] = await findOnMost(deps, [expect.hash], reliance).catch(() => []);
+  const [present] = await findOnQuorum(deps, [expect.hash], reliance).catch(() => []);
   if (present === undefined) return undefined;
   const digest = toDigest(expect.hash, present.size);
   checkExpected(expect, digest);
@@ -72,7 +72,7 @@ async function findPresent(
 }
 
 async function writeStream(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   source: AsyncIterable<Uint8Array>,
   options: WriteOptions,
 ): Promise<WriteResult> {
@@ -80,7 +80,7 @@ async function writeStream(
   const { hash } = expect!;
   const shared = new SharedSource(source, deps.clock);
   try {
-    const writerFor = (targets: readonly string[]): WriteCopy => {
+    const writerFor = (targets: readonly string[]): ReplicaWriter => {
       const readers = new Map(targets.map((nodeId) => [nodeId, shared.reader()]));
       return async (store, stopped, nodeId) => {
         const { pieces, left, leave } = readers.get(nodeId)!;
@@ -100,7 +100,7 @@ async function writeStream(
         }
       };
     };
-    return await writeCopies(deps, hash, { ...options, isLast: true }, writerFor);
+    return await writeQuorum(deps, hash, { ...options, isLast: true }, writerFor);
   } catch (error) {
     throw shared.failure === undefined ? error : shared.failure.reason;
   } finally {
@@ -108,21 +108,25 @@ async function writeStream(
   }
 }
 
-async function writeUnnamed(deps: WriteCopiesDeps, source: LongStream, options: WriteOptions): Promise<WriteResult> {
+async function stageAndReplicate(
+  deps: QuorumWriteDeps,
+  source: LongStream,
+  options: WriteOptions,
+): Promise<WriteResult> {
   const { map, nodes } = deps;
   refuseWhenCutOff(map);
   const replicasCount = map.placement.groups.reduce((most, { replicas }) => Math.max(most, replicas.length), 0);
   refuseMoreReplicas(replicasCount, options);
   const { expect, size, collectable, signal } = options;
   // The check is for nodes of release 0.2.0, which cannot stage a stream for another node.
-  const standIn = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
+  const otherStager = () => (map.recordsDeletions ? nearestWriter(deps) : undefined);
   const isShort = ((await deps.freeBytes?.()) ?? Infinity) < (size ?? 0) + limits.takeInFreeBytesMin;
-  let holder = (isShort ? standIn() : undefined) ?? map.self;
+  let holder = (isShort ? otherStager() : undefined) ?? map.self;
   const take = (stream: AsyncIterable<Uint8Array>) =>
     nodes.ask(holder, (store) => store.write(stream, { expect, collectable, signal }));
   const written = await take(source.read()!).catch((error: unknown) => {
     const stream = errorCode(error) === 'no_space' && holder === map.self ? source.read() : undefined;
-    const other = stream && standIn();
+    const other = stream && otherStager();
     if (stream === undefined || other === undefined) throw error;
     holder = other;
     return take(stream);
@@ -130,8 +134,8 @@ async function writeUnnamed(deps: WriteCopiesDeps, source: LongStream, options: 
   return spreadBlob(deps, written, options, holder);
 }
 
-function nearestWriter({ map, nodes }: WriteCopiesDeps): string | undefined {
-  const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isResting(nodeId) ? 8 : 0);
+function nearestWriter({ map, nodes }: QuorumWriteDeps): string | undefined {
+  const cost = (nodeId: string) => map.distance(nodeId) + (nodes.isBackedOff(nodeId) ? 8 : 0);
   const names = new Set(map.placement.groups.flatMap(({ replicas }) => replicas));
   const able = [...names].filter((nodeId) => nodeId !== map.self && map.takesWrites(nodeId));
   return able.sort((a, b) => cost(a) - cost(b))[0];
@@ -139,7 +143,7 @@ function nearestWriter({ map, nodes }: WriteCopiesDeps): string | undefined {
 
 /** Replicates a blob that is staged on `holder`, and then deletes the staged copy unless the holder is a replica. */
 export async function spreadBlob(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   written: WriteResult,
   options: Pick<WriteOptions, 'collectable' | 'copiesMin' | 'signal'>,
   holder = deps.map.self,
@@ -154,18 +158,18 @@ export async function spreadBlob(
     if (present !== undefined) return present;
     throw new CairnError('conflict', 'the blob was deleted while it was being copied');
   }
-  const copy: WriteCopy = async (store, stopped, nodeId) => {
+  const copy: ReplicaWriter = async (store, stopped, nodeId) => {
     const isHere = nodeId === holder && (await store.stat([digest.hash]))[0] !== undefined;
     if (isHere) return written;
     return store.write(blobPieces(handle), { expect: digest, collectable: options.collectable, signal: stopped });
   };
-  const answer = await writeCopies(deps, digest.hash, options, () => copy).finally(() => handle.close());
+  const result = await writeQuorum(deps, digest.hash, options, () => copy).finally(() => handle.close());
   // Only now: until the replicas had the blob, the staged copy may have been the only one.
-  const { replicas, joining } = groupAt(map, digest.hash).group;
+  const { replicas, joining } = partitionAt(map, digest.hash).group;
   if (![...replicas, ...joining].includes(holder)) {
     await nodes.ask(holder, (store) => store.delete([digest.hash]));
   }
-  return answer;
+  return result;
 }
 
 type StreamStart = { readonly isWhole: true; readonly bytes: Uint8Array } | LongStream;

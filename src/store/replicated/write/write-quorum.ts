@@ -9,88 +9,88 @@ import type { BlobHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import { refuseWhenCutOff } from '../placement/cluster-map.js';
-import { copiesNeeded, majority } from '../placement/placement.js';
+import { majority, quorumSize } from '../placement/placement.js';
 import type { StaleMarks } from '../placement/stale-marks.js';
-import { type CopyAttempt, gatherCopies, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
-import type { ChangesUnderWay } from '../quorum/in-flight-changes.js';
-import { noteMissed } from '../quorum/mark-stale.js';
-import { type GroupNodesDeps, groupAt, wakeSpared, writersOf } from '../quorum/replica-set.js';
+import { awaitQuorum, type NodeCall, type Verdict, verdictOnAll } from '../quorum/await-quorum.js';
+import type { InFlightChanges } from '../quorum/in-flight-changes.js';
+import { markStale } from '../quorum/mark-stale.js';
+import { partitionAt, type ReplicaSetDeps, retrySkipped, writersOf } from '../quorum/replica-set.js';
 import type { Tombstones } from '../quorum/tombstones.js';
 import { failureOf, hasMoved, resultAfter, resultOf, verdictOn } from '../quorum/write-outcome.js';
 import type { NodeWrites } from './node-writes.js';
 
-export interface WriteCopiesDeps extends GroupNodesDeps {
+export interface QuorumWriteDeps extends ReplicaSetDeps {
   readonly behind: Pick<StaleMarks, 'note'>;
   readonly tombstones: Pick<Tombstones, 'record'>;
   readonly clock: Clock;
-  readonly changes: ChangesUnderWay;
+  readonly changes: InFlightChanges;
   readonly writes: NodeWrites;
   /** The free space on this node's disk. Undefined for a store without a disk. */
   readonly freeBytes?: () => Promise<number>;
 }
 
 /** Writes the blob to one node. */
-export type WriteCopy = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
+export type ReplicaWriter = (store: BlobStore, signal: AbortSignal, nodeId: string) => Promise<WriteResult>;
 
-export interface WriteCopiesOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
+export interface QuorumWriteOptions extends Pick<WriteOptions, 'collectable' | 'signal' | 'copiesMin'> {
   /** Disables the retry, for example because the source can be read only once. */
   readonly isLast?: boolean;
 }
 
 /** `writerFor` is called with the target nodes before any write begins. */
-export function writeCopies(
-  deps: WriteCopiesDeps,
+export function writeQuorum(
+  deps: QuorumWriteDeps,
   hash: BlobHash,
-  options: WriteCopiesOptions,
-  writerFor: (nodeIds: readonly string[]) => WriteCopy,
+  options: QuorumWriteOptions,
+  writerFor: (nodeIds: readonly string[]) => ReplicaWriter,
 ): Promise<WriteResult> {
   return deps.changes.add([hash], writeToAll(deps, hash, options, writerFor));
 }
 
 async function writeToAll(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   hash: BlobHash,
-  options: WriteCopiesOptions,
-  writerFor: (nodeIds: readonly string[]) => WriteCopy,
+  options: QuorumWriteOptions,
+  writerFor: (nodeIds: readonly string[]) => ReplicaWriter,
 ): Promise<WriteResult> {
   const { map, nodes, clock } = deps;
   const { signal, isLast } = options;
   const { placementRevision } = map;
-  const { group } = groupAt(map, hash);
-  const needed = copiesNeeded(group, options);
+  const { group } = partitionAt(map, hash);
+  const needed = quorumSize(group, options);
   const targets = writersOf(deps, group, needed);
   const write = writerFor(targets);
-  const attempts = targets.map((nodeId): CopyAttempt<WriteResult> => {
+  const attempts = targets.map((nodeId): NodeCall<WriteResult> => {
     const run = (stopped: AbortSignal) => nodes.ask(nodeId, (store) => write(store, stopped, nodeId), stopped);
     return { nodeId, run };
   });
-  const copies = await gatherCopies(attempts, (soFar) => verdictOn(group, needed, soFar), clock, signal);
-  const isEnough = verdictOn(group, needed, copies) === 'enough';
-  if (!isEnough && !isLast && (wakeSpared(deps, group, copies) || hasMoved(copies))) {
-    if (hasMoved(copies)) await nextPlacementAfter(deps, placementRevision);
-    return resultAfter(copies.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
+  const outcomes = await awaitQuorum(attempts, (soFar) => verdictOn(group, needed, soFar), clock, signal);
+  const isEnough = verdictOn(group, needed, outcomes) === 'enough';
+  if (!isEnough && !isLast && (retrySkipped(deps, group, outcomes) || hasMoved(outcomes))) {
+    if (hasMoved(outcomes)) await nextPlacementAfter(deps, placementRevision);
+    return resultAfter(outcomes.done.values(), await writeToAll(deps, hash, { ...options, isLast: true }, writerFor));
   }
   // Mark stale replicas even if the writer wanted more than a majority: other callers can find the blob and rely on it.
-  if (verdictOn(group, majority(group), copies) === 'enough') {
+  if (verdictOn(group, majority(group), outcomes) === 'enough') {
     refuseWhenCutOff(map);
-    const [isOnMost] = await noteMissed(deps, [{ hash, done: copies.done }]);
-    if (!isOnMost) {
-      const result = await writeToAll(deps, hash, options, () => copyFrom(deps, copies.done, options));
-      return resultAfter(copies.done.values(), result);
+    const [hasQuorum] = await markStale(deps, [{ hash, done: outcomes.done }]);
+    if (!hasQuorum) {
+      const result = await writeToAll(deps, hash, options, () => copyFrom(deps, outcomes.done, options));
+      return resultAfter(outcomes.done.values(), result);
     }
   }
-  if (!isEnough) throw failureOf(copies.failed, signal);
-  return resultOf(group, copies.done);
+  if (!isEnough) throw failureOf(outcomes.failed, signal);
+  return resultOf(group, outcomes.done);
 }
 
 /**
  * Writes to new replicas after a placement change. Copies from a finished replica, since the source may be consumed.
  */
 function copyFrom(
-  { nodes }: WriteCopiesDeps,
+  { nodes }: QuorumWriteDeps,
   done: ReadonlyMap<string, WriteResult>,
-  { collectable }: WriteCopiesOptions,
-): WriteCopy {
+  { collectable }: QuorumWriteOptions,
+): ReplicaWriter {
   const [[holder, { digest }]] = [...done] as [[string, WriteResult]];
   return async (store, stopped, nodeId) => {
     const written = done.get(nodeId);
@@ -103,8 +103,8 @@ function copyFrom(
 }
 
 /** The quorum write for a batch of blobs in memory, with one call per node. */
-export function writeManyCopies(
-  deps: WriteCopiesDeps,
+export function writeManyQuorum(
+  deps: QuorumWriteDeps,
   blobs: readonly NamedBlob[],
   options: WriteManyOptions,
 ): Promise<(WriteResult | CairnError)[]> {
@@ -113,7 +113,7 @@ export function writeManyCopies(
 }
 
 async function writeManyToAll(
-  deps: WriteCopiesDeps,
+  deps: QuorumWriteDeps,
   blobs: readonly NamedBlob[],
   options: WriteManyOptions,
   isLast: boolean,
@@ -125,11 +125,11 @@ async function writeManyToAll(
   const refused: (CairnError | undefined)[] = [];
   /** The indexes of the blobs, by target node. */
   const batches = new Map<string, number[]>();
-  const groups = blobs.map(({ digest }) => groupAt(map, digest.hash).group);
+  const groups = blobs.map(({ digest }) => partitionAt(map, digest.hash).group);
   const needed: number[] = [];
   for (const [index, group] of groups.entries()) {
     try {
-      needed[index] = copiesNeeded(group, options);
+      needed[index] = quorumSize(group, options);
       for (const nodeId of writersOf(deps, group, needed[index])) {
         const batch = batches.get(nodeId);
         if (batch === undefined) batches.set(nodeId, [index]);
@@ -140,30 +140,30 @@ async function writeManyToAll(
       refused[index] = error;
     }
   }
-  const results = blobs.map(() => ({ done: new Map<string, WriteResult>(), failed: new Map<string, unknown>() }));
-  const attempts = [...batches].map(([nodeId, batch]): CopyAttempt<void> => {
+  const perBlob = blobs.map(() => ({ done: new Map<string, WriteResult>(), failed: new Map<string, unknown>() }));
+  const attempts = [...batches].map(([nodeId, batch]): NodeCall<void> => {
     const some = batch.map((index) => blobs[index]!);
     const run = async (stopped: AbortSignal) => {
       try {
-        const answers = await writes.writeMany(nodeId, some, { collectable, signal: stopped });
-        for (const [at, answer] of answers.entries()) {
-          const { done, failed } = results[batch[at]!]!;
-          if (answer instanceof CairnError) failed.set(nodeId, answer);
-          else done.set(nodeId, answer);
+        const results = await writes.writeMany(nodeId, some, { collectable, signal: stopped });
+        for (const [at, result] of results.entries()) {
+          const { done, failed } = perBlob[batch[at]!]!;
+          if (result instanceof CairnError) failed.set(nodeId, result);
+          else done.set(nodeId, result);
         }
       } catch (error) {
-        for (const index of batch) results[index]!.failed.set(nodeId, error);
+        for (const index of batch) perBlob[index]!.failed.set(nodeId, error);
         throw error;
       }
     };
     return { nodeId, run };
   });
   const judge = (at: number): Verdict =>
-    refused[at] === undefined ? verdictOn(groups[at]!, needed[at]!, results[at]!) : 'over';
+    refused[at] === undefined ? verdictOn(groups[at]!, needed[at]!, perBlob[at]!) : 'over';
   // Ignores the writer's signal: replicas that miss a blob must be marked stale even if the writer has canceled.
-  await gatherCopies(attempts, () => verdictOnAll(blobs.length, judge), clock);
+  await awaitQuorum(attempts, () => verdictOnAll(blobs.length, judge), clock);
   refuseWhenCutOff(map);
-  const answers = results.map(({ done, failed }, at): WriteResult | CairnError => {
+  const results = perBlob.map(({ done, failed }, at): WriteResult | CairnError => {
     const refusal = refused[at];
     if (refusal !== undefined) return refusal;
     const group = groups[at]!;
@@ -171,27 +171,27 @@ async function writeManyToAll(
       ? resultOf(group, done)
       : failureOf(failed, signal);
   });
-  const onMost = results.flatMap((result, at) =>
+  const withQuorum = perBlob.flatMap((result, at) =>
     verdictOn(groups[at]!, majority(groups[at]!), result) === 'enough' ? [at] : [],
   );
-  const written = onMost.map((at) => ({ hash: blobs[at]!.digest.hash, done: results[at]!.done }));
-  const areStillOnMost = await noteMissed(deps, written);
-  const failed = answers.flatMap((answer, at) => (answer instanceof CairnError && !refused[at] ? [at] : []));
-  const mayGoNow = (at: number) => wakeSpared(deps, groups[at]!, results[at]!) || hasMoved(results[at]!);
-  const left = onMost.filter((_, i) => !areStillOnMost[i]);
+  const written = withQuorum.map((at) => ({ hash: blobs[at]!.digest.hash, done: perBlob[at]!.done }));
+  const stillHaveQuorum = await markStale(deps, written);
+  const failed = results.flatMap((result, at) => (result instanceof CairnError && !refused[at] ? [at] : []));
+  const mayGoNow = (at: number) => retrySkipped(deps, groups[at]!, perBlob[at]!) || hasMoved(perBlob[at]!);
+  const left = withQuorum.filter((_, i) => !stillHaveQuorum[i]);
   const again = [...new Set([...left, ...(isLast ? [] : failed.filter(mayGoNow))])];
-  if (again.length === 0) return answers;
-  if (again.some((at) => hasMoved(results[at]!))) await nextPlacementAfter(deps, placementRevision);
+  if (again.length === 0) return results;
+  if (again.some((at) => hasMoved(perBlob[at]!))) await nextPlacementAfter(deps, placementRevision);
   const some = again.map((at) => blobs[at]!);
-  for (const [i, answer] of (await writeManyToAll(deps, some, options, true)).entries()) {
+  for (const [i, result] of (await writeManyToAll(deps, some, options, true)).entries()) {
     const at = again[i]!;
-    answers[at] = answer instanceof CairnError ? answer : resultAfter(results[at]!.done.values(), answer);
+    results[at] = result instanceof CairnError ? result : resultAfter(perBlob[at]!.done.values(), result);
   }
-  return answers;
+  return results;
 }
 
 /** Waits for a placement newer than `revision`, up to a timeout. */
-async function nextPlacementAfter({ map, clock }: WriteCopiesDeps, revision: number): Promise<void> {
+async function nextPlacementAfter({ map, clock }: QuorumWriteDeps, revision: number): Promise<void> {
   const isLater = () => map.placementRevision > revision;
   await untilTrue(isLater, (listener) => map.onChange(listener), clock, limits.placementLagMilliseconds);
 }

@@ -5,7 +5,7 @@ import { type BlobHash, hashKey } from '../../../../src/base/digest.js';
 import { CairnError } from '../../../../src/base/errors.js';
 import { limits } from '../../../../src/base/limits.js';
 import { holdersOf, TwoPhaseDeletes } from '../../../../src/store/replicated/delete/two-phase-delete.js';
-import { ChangesUnderWay } from '../../../../src/store/replicated/quorum/in-flight-changes.js';
+import { InFlightChanges } from '../../../../src/store/replicated/quorum/in-flight-changes.js';
 import type { DeleteParticipant } from '../../../../src/store/replicated/replica/delete-participant.js';
 import { LocalReplica } from '../../../../src/store/replicated/replica/local-replica.js';
 import { ManualClock } from '../../../support/manual-clock.js';
@@ -25,7 +25,7 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
   const { behind, placement, silent } = cluster;
   const nodes = new Map<string, LocalReplica>();
   for (const name of names) {
-    const onDeleteLost = (parts: readonly BlobHash[]) => behind.note(() => holdersOf(placement, parts));
+    const onDeleteLost = (blobs: readonly BlobHash[]) => behind.note(() => holdersOf(placement, blobs));
     const own = new LocalReplica({ store: cluster.stores.get(name)!, map: cluster.mapAt(name), clock, onDeleteLost });
     nodes.set(name, own);
   }
@@ -36,14 +36,14 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
       return call();
     };
     return {
-      condemn: async (...sweep) => reached(() => own.condemn(...sweep)),
-      endSweep: async (...sweep) => reached(() => own.endSweep(...sweep)),
-      findHeld: async (parts) => reached(async () => (name === heldAt ? [...parts] : [])),
+      condemn: async (...transaction) => reached(() => own.condemn(...transaction)),
+      endSweep: async (...transaction) => reached(() => own.endSweep(...transaction)),
+      findHeld: async (blobs) => reached(async () => (name === heldAt ? [...blobs] : [])),
     };
   };
-  const sweeps = new TwoPhaseDeletes({
+  const deletes = new TwoPhaseDeletes({
     ...{ map: cluster.mapAt('a'), behind, clock, random: seededRandom(1), nodeOf },
-    ...{ tombstones: cluster.tombstones, changes: new ChangesUnderWay() },
+    ...{ tombstones: cluster.tombstones, changes: new InFlightChanges() },
     clientNodes: async () => names.filter((name) => !cluster.down.has(name)),
   });
   let hash: BlobHash | undefined;
@@ -54,53 +54,53 @@ async function begin({ heldAt }: { readonly heldAt?: string } = {}) {
     for (const [name, own] of nodes) if ((await own.stat([collectable]))[0] !== undefined) found.push(name);
     return found;
   };
-  return { clock, nodes, sweeps, collectable, holders };
+  return { clock, nodes, deletes, collectable, holders };
 }
 
 it('deletes a collectable blob on all nodes', async () => {
-  const { sweeps, collectable, holders } = await begin();
-  const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
-  expect(parts).toEqual([collectable]);
+  const { deletes, collectable, holders } = await begin();
+  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
+  expect(blobs).toEqual([collectable]);
   expect(await holders()).toEqual(names);
-  expect((await end(parts)).deleted).toEqual([collectable]);
+  expect((await end(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual([]);
   expect(await cluster.readBehind()).toEqual([]);
 });
 
 it('skips a blob that a client of any node holds', async () => {
-  const { sweeps, collectable, holders } = await begin({ heldAt: 'c' });
-  const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
-  expect([parts, (await end(parts)).deleted]).toEqual([[], []]);
+  const { deletes, collectable, holders } = await begin({ heldAt: 'c' });
+  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
+  expect([blobs, (await end(blobs)).deleted]).toEqual([[], []]);
   expect(await holders()).toEqual(names);
 });
 
 it('skips a blob that is standalone on one node', async () => {
-  const { nodes, sweeps, collectable } = await begin();
+  const { nodes, deletes, collectable } = await begin();
   await nodes.get('c')!.write(bytes);
-  expect((await sweeps.condemn([collectable], 'unneeded')).blobs).toEqual([]);
+  expect((await deletes.condemn([collectable], 'unneeded')).blobs).toEqual([]);
 });
 
 it('marks a replica stale that misses the delete', async () => {
-  const { sweeps, collectable, holders } = await begin();
+  const { deletes, collectable, holders } = await begin();
   cluster.down.add('c');
   cluster.silent.add('c');
-  const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
-  expect((await end(parts)).deleted).toEqual([collectable]);
+  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
+  expect((await end(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual(['c']);
   expect(await cluster.readBehind()).toEqual(['c/0']);
 });
 
 it('deletes nothing while a node with clients does not respond', async () => {
-  const { sweeps, collectable, nodes } = await begin();
+  const { deletes, collectable, nodes } = await begin();
   cluster.silent.add('c');
-  await expect(sweeps.condemn([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(deletes.condemn([collectable], 'unneeded')).rejects.toMatchObject({ code: 'unavailable' });
   expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
 });
 
 it('refuses an explicit delete without a quorum, and leaves nothing prepared', async () => {
-  const { sweeps, collectable, nodes, holders } = await begin();
+  const { deletes, collectable, nodes, holders } = await begin();
   for (const name of ['b', 'c']) cluster.silent.add(name);
-  const { blobs, refused, end } = await sweeps.condemn([collectable], 'ordered');
+  const { blobs, refused, end } = await deletes.condemn([collectable], 'ordered');
   expect([blobs, refused?.get(hashKey(collectable))?.code]).toEqual([[], 'too_few_replicas']);
   await end([]);
   expect(await nodes.get('a')!.stat([collectable], { intent: 'hold' })).toEqual([{ size: bytes.length }]);
@@ -109,8 +109,8 @@ it('refuses an explicit delete without a quorum, and leaves nothing prepared', a
 });
 
 it('knows in advance which blobs cannot be deleted', async () => {
-  const { sweeps, collectable } = await begin();
-  const code = () => sweeps.refusals([collectable]).get(hashKey(collectable))?.code;
+  const { deletes, collectable } = await begin();
+  const code = () => deletes.refusals([collectable]).get(hashKey(collectable))?.code;
   expect(code()).toBe(undefined);
   cluster.down.add('c');
   expect(code()).toBe(undefined);
@@ -124,37 +124,37 @@ it('knows in advance which blobs cannot be deleted', async () => {
 });
 
 it('also deletes on a node that is no replica but may have the blob from before it joined', async () => {
-  const { sweeps, collectable, holders } = await begin();
+  const { deletes, collectable, holders } = await begin();
   cluster.placement = { bits: 0, groups: [{ replicas: ['a', 'b'], joining: [], leaving: [] }] };
   cluster.withOldBlobs.add('c');
-  const { blobs, end } = await sweeps.condemn([collectable], 'ordered');
+  const { blobs, end } = await deletes.condemn([collectable], 'ordered');
   expect((await end(blobs)).deleted).toEqual([collectable]);
   expect(await holders()).toEqual([]);
 });
 
 it('marks all replicas stale when the commit has no quorum', async () => {
-  const { sweeps, collectable, holders } = await begin();
-  const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
+  const { deletes, collectable, holders } = await begin();
+  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
   for (const name of ['b', 'c']) cluster.silent.add(name);
-  expect((await end(parts)).deleted).toEqual([]);
+  expect((await end(blobs)).deleted).toEqual([]);
   expect(await holders()).toEqual(['b', 'c']);
   expect(await cluster.readBehind()).toEqual(['a/0', 'b/0', 'c/0']);
 });
 
 it('aborts the delete of a blob that is written before the commit', async () => {
-  const { nodes, sweeps, collectable, holders } = await begin();
-  const { blobs: parts, end } = await sweeps.condemn([collectable], 'unneeded');
+  const { nodes, deletes, collectable, holders } = await begin();
+  const { blobs, end } = await deletes.condemn([collectable], 'unneeded');
   for (const own of nodes.values())
     await own.write(bytes, { expect: { hash: collectable, size: bytes.length }, collectable: true });
-  expect((await end(parts)).deleted).toEqual([]);
+  expect((await end(blobs)).deleted).toEqual([]);
   expect(await holders()).toEqual(names);
   expect(await cluster.readBehind()).toEqual([]);
 });
 
 it('makes a lookup that relies on a prepared blob wait for the outcome', async () => {
-  const { nodes, sweeps, collectable } = await begin();
+  const { nodes, deletes, collectable } = await begin();
   const order: string[] = [];
-  const { end } = await sweeps.condemn([collectable], 'unneeded');
+  const { end } = await deletes.condemn([collectable], 'unneeded');
   const asking = nodes
     .get('b')!
     .stat([collectable], { intent: 'hold' })
@@ -167,8 +167,8 @@ it('makes a lookup that relies on a prepared blob wait for the outcome', async (
 });
 
 it('aborts a transaction that times out, and marks the replicas stale', async () => {
-  const { clock, nodes, sweeps, collectable } = await begin();
-  const { end } = await sweeps.condemn([collectable], 'unneeded');
+  const { clock, nodes, deletes, collectable } = await begin();
+  const { end } = await deletes.condemn([collectable], 'unneeded');
   const isThere = async () => {
     const asking = nodes.get('a')!.stat([collectable], { intent: 'hold' });
     await new Promise(setImmediate);

@@ -16,7 +16,7 @@ import { MemoryNotes } from '../../../support/memory-notes.js';
 
 const { hash: key } = digestBlob(Buffer.from('key'));
 const blob = digestBlob(Buffer.from('blob')).hash;
-const note = (letter: string) => ({ key, bytes: Buffer.from(letter) });
+const keyRecord = (letter: string) => ({ key, bytes: Buffer.from(letter) });
 const isLater = (one: Uint8Array, other: Uint8Array) => Buffer.compare(one, other) > 0;
 
 let cluster: MemoryCluster;
@@ -62,17 +62,17 @@ const heldBy = async ({ keyRecords }: Node) => String((await keyRecords.read([ke
 
 it('the later record wins on every node, in any order of arrival', async () => {
   const { a, b, c } = await open('abc');
-  await a!.replicated.write([note('M')]);
-  await b!.replicated.write([note('Z')]);
-  await c!.replicated.write([note('A')]);
+  await a!.replicated.write([keyRecord('M')]);
+  await b!.replicated.write([keyRecord('Z')]);
+  await c!.replicated.write([keyRecord('A')]);
   expect(await Promise.all([a!, b!, c!].map(heldBy))).toEqual(['Z', 'Z', 'Z']);
 });
 
 it('a replica that missed a write is not trusted until it has backfilled', async () => {
   const { a, b, c } = await open('abc');
-  await a!.replicated.write([note('A')]);
+  await a!.replicated.write([keyRecord('A')]);
   cluster.silent.add('c');
-  await a!.replicated.write([note('B')]);
+  await a!.replicated.write([keyRecord('B')]);
   expect(await cluster.readBehind()).toEqual(['c/0']);
   cluster.silent.clear();
   cluster.silent.add('b');
@@ -86,10 +86,10 @@ it('a replica that missed a write is not trusted until it has backfilled', async
 it('a backed-off node is tried again when it is needed for a quorum', async () => {
   const { a, c } = await open('abc');
   cluster.silent.add('c');
-  await a!.replicated.write([note('A')]);
+  await a!.replicated.write([keyRecord('A')]);
   cluster.silent.clear();
   cluster.silent.add('b');
-  await a!.replicated.write([note('B')]);
+  await a!.replicated.write([keyRecord('B')]);
   expect(await heldBy(c!)).toBe('B');
 });
 
@@ -115,7 +115,7 @@ it('lists all records of the cluster, and backfills a joining node', async () =>
 it('without a quorum, writes fail and reads do not guess', async () => {
   const { a, b } = await open('abcd', { replicas: ['b', 'c', 'd'] });
   for (const name of ['c', 'd']) cluster.silent.add(name);
-  await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'replication_failed' });
+  await expect(a!.replicated.write([keyRecord('A')])).rejects.toMatchObject({ code: 'replication_failed' });
   cluster.silent.add('b');
   await expect(a!.replicated.read([key])).rejects.toMatchObject({ code: 'unavailable' });
   await expect(a!.replicated.findReferences([blob])).rejects.toMatchObject({ code: 'unavailable' });
@@ -130,20 +130,20 @@ it('a node that is disconnected during a write does not acknowledge it', async (
     cluster.cutOff.add('a');
     await merge(keyRecords);
   };
-  await expect(a!.replicated.write([note('A')])).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(a!.replicated.write([keyRecord('A')])).rejects.toMatchObject({ code: 'unavailable' });
 });
 
 it('a write also reaches a node that became a replica meanwhile', async () => {
   const { a, b } = await open('ab', { replicas: ['a'], joining: ['b'] });
   cluster.silent.add('b');
   const { behind } = cluster;
-  const noteMissed = behind.note.bind(behind);
+  const markStale = behind.note.bind(behind);
   behind.note = async (missed) => {
     cluster.placement = roundPlacement(['b', 'a'], 2, 0);
     cluster.silent.clear();
-    await noteMissed(missed);
+    await markStale(missed);
   };
-  await a!.replicated.write([note('A')]);
+  await a!.replicated.write([keyRecord('A')]);
   expect(await heldBy(b!)).toBe('A');
 });
 
@@ -159,7 +159,7 @@ it('finds references without a stalled node, unless it has pre-existing data', a
 
 it('a leaving node hands off the records that only it has', async () => {
   const { a, b, c, d } = await open('abcd', { replicas: ['b', 'c', 'd'], leaving: ['a'] });
-  await a!.keyRecords.write([note('A')]);
+  await a!.keyRecords.write([keyRecord('A')]);
   expect(await readAt(b!)).toBe('undefined');
   await a!.groups.leave(0, undefined);
   expect(await Promise.all([a!, b!, c!, d!].map(heldBy))).toEqual(['undefined', 'A', 'A', 'A']);
@@ -167,10 +167,10 @@ it('a leaving node hands off the records that only it has', async () => {
 
 it('drops a record unless it is written during the staleness check', async () => {
   const { a } = await open('abc');
-  await a!.replicated.write([note('A')]);
+  await a!.replicated.write([keyRecord('A')]);
   const found = await a!.keyRecords.list(undefined, 10);
   const writeAgain = async () => {
-    await a!.replicated.keep([note('A')]);
+    await a!.replicated.keep([keyRecord('A')]);
     return new Set<string>();
   };
   await a!.own.drop(found, writeAgain);

@@ -16,7 +16,7 @@ class ModelCluster {
   placement: Placement;
   readonly behind = new Set<string>();
   /** By the first 16 bits of their hashes. */
-  readonly #answered = new Map<number, number[]>();
+  readonly #acknowledged = new Map<number, number[]>();
   readonly #blobs = new Map<string, Set<number>>();
   #written = 0;
 
@@ -31,9 +31,9 @@ class ModelCluster {
     return { nodes: this.nodes, copies: this.copies, fillsPerNodeMax: 3, isBehind };
   }
 
-  #answeredIn(group: number): number[] {
+  #acknowledgedIn(group: number): number[] {
     const width = 2 ** (16 - this.placement.bits);
-    return [...this.#answered].flatMap(([bits, blobs]) => (Math.floor(bits / width) === group ? blobs : []));
+    return [...this.#acknowledged].flatMap(([bits, blobs]) => (Math.floor(bits / width) === group ? blobs : []));
   }
 
   blobsOf(nodeId: string): Set<number> {
@@ -68,7 +68,7 @@ class ModelCluster {
     for (const nodeId of [...replicas, ...joining]) {
       if (!reached.includes(nodeId)) this.behind.add(`${nodeId}/${group}`);
     }
-    this.#answered.set(bits, [...(this.#answered.get(bits) ?? []), blob]);
+    this.#acknowledged.set(bits, [...(this.#acknowledged.get(bits) ?? []), blob]);
   }
 
   /** Backfills a node's replica of a partition. Returns false if the online replicas may lack blobs. */
@@ -78,7 +78,7 @@ class ModelCluster {
     const isWhole =
       there.length >= majority({ replicas }) || there.some((other) => !this.behind.has(`${other}/${group}`));
     if (!this.isUp(nodeId) || !isWhole) return false;
-    for (const blob of this.#answeredIn(group)) {
+    for (const blob of this.#acknowledgedIn(group)) {
       if (there.some((other) => this.blobsOf(other).has(blob))) this.blobsOf(nodeId).add(blob);
     }
     this.behind.delete(`${nodeId}/${group}`);
@@ -100,7 +100,7 @@ class ModelCluster {
       }
       for (const nodeId of leaving) {
         if (!random.chance(probability) || !this.isUp(nodeId)) continue;
-        for (const blob of this.#answeredIn(group)) this.blobsOf(nodeId).delete(blob);
+        for (const blob of this.#acknowledgedIn(group)) this.blobsOf(nodeId).delete(blob);
         this.behind.delete(`${nodeId}/${group}`);
         this.placement = withLeft(this.placement, group, nodeId);
         isDone = true;
@@ -121,7 +121,7 @@ class ModelCluster {
   /** The acknowledged blobs that are on fewer than a majority of their replicas. */
   lost(): number[] {
     return this.placement.groups.flatMap(({ replicas }, group) =>
-      this.#answeredIn(group).filter(
+      this.#acknowledgedIn(group).filter(
         (blob) => replicas.filter((nodeId) => this.blobsOf(nodeId).has(blob)).length < majority({ replicas }),
       ),
     );

@@ -4,6 +4,7 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../../src/base/clock.js';
 import { limits } from '../../../../src/base/limits.js';
+import { coordinatorKey } from '../../../../src/cluster/coordinator-election.js';
 import { absent, textKey } from '../../../../src/meta/keys.js';
 import type { MoveOutcome, MoveReport } from '../../../../src/store/replicated/placement/move-reports.js';
 import {
@@ -15,7 +16,7 @@ import {
 } from '../../../../src/store/replicated/placement/placement.js';
 import { PlacementController } from '../../../../src/store/replicated/placement/placement-controller.js';
 import type { DataNode } from '../../../../src/store/replicated/placement/placement-target.js';
-import { canHide } from '../../../../src/store/replicated/quorum/replica-set.js';
+import { mayHideWrite } from '../../../../src/store/replicated/quorum/replica-set.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 interface Change {
@@ -36,19 +37,19 @@ async function afterChange({ placement, reports, nodes, copies = 3, behind: miss
   await behind.note(() => [...left, ...missing.map((nodeId) => ({ nodeId, group: 0 }))]);
   await kv.txn({ success: [{ kind: 'put', key, value: encodePlacement(placement) }] });
   const row = await kv.get(key);
-  const keeper = new PlacementController({
+  const controller = new PlacementController({
     kv,
     clock: systemClock,
     state: () => ({
       ...{ row, placement, holders: [], reports },
       aims: { nodes, copies, bits: placement.bits, fillsPerNodeMax: placement.groups.length, isBehind: () => false },
     }),
-    compare: () => absent(textKey('cluster/steward')),
+    compare: () => absent(textKey(coordinatorKey)),
     beginsPlacing: async () => {},
     onFailed: () => {},
   });
-  keeper.look();
-  await keeper.close();
+  controller.look();
+  await controller.close();
   const { groups } = decodePlacement((await kv.get(key))!.value);
   const nodesBehind = await cluster.readBehind();
   await cluster.close();
@@ -131,7 +132,7 @@ it('lets readers call a blob absent after two former replicas are lost during th
   const { groups, nodesBehind } = await afterChange({ placement, reports: [], nodes });
   expect(groups[0]!.leaving).toEqual(['d', 'e']);
   const isBehind = (nodeId: string) => nodesBehind.includes(`${nodeId}/0`);
-  expect(canHide({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
+  expect(mayHideWrite({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
 });
 
 it('keeps the replicas of draining nodes that no other node can take', async () => {

@@ -105,8 +105,8 @@ it.each([
   const rows: typeof deps.behind = {
     staleSince,
     note: (missed) => behind.note(missed),
-    fillBegins: (...fill) => behind.fillBegins(...fill),
-    fillEnds: (...fill) => behind.fillEnds(...fill),
+    beginBackfill: (...fill) => behind.beginBackfill(...fill),
+    endBackfill: (...fill) => behind.endBackfill(...fill),
   };
   for await (const _ of backfillPartition({ ...deps, behind: rows }, 0));
   expect(await deps.own.stat([hash])).toEqual([{ size: bytes.length }]);

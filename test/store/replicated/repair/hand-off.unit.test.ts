@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
-import { leaveGroup } from '../../../../src/store/replicated/repair/hand-off.js';
+import { handOffPartition } from '../../../../src/store/replicated/repair/hand-off.js';
 import { MemoryCluster } from '../../../support/memory-cluster.js';
 
 it('makes a blob standalone on replicas that have it as collectable', async () => {
@@ -11,7 +11,7 @@ it('makes a blob standalone on replicas that have it as collectable', async () =
   const bytes = Buffer.from('stored by its digest, and a part of a file');
   await cluster.stores.get('a')!.write(bytes);
   await cluster.stores.get('b')!.write(bytes, { collectable: true });
-  for await (const _ of leaveGroup(cluster.movePartsAt('a'), 0));
+  for await (const _ of handOffPartition(cluster.movePartsAt('a'), 0));
   expect(await cluster.stores.get('b')!.stat([digestBlob(bytes).hash], { intent: 'keep' })).toEqual([
     { size: bytes.length },
   ]);
@@ -40,7 +40,7 @@ it.each([
   if (isDeleted) await cluster.tombstones.record([digestBlob(bytes).hash], 'deleted');
   await cluster.behind.note(() => [{ nodeId: 'a', group: 0 }]);
   await cluster.readBehind();
-  for await (const _ of leaveGroup(cluster.movePartsAt('a', { hasOldBlobs: () => hasOldBlobs }), 0));
+  for await (const _ of handOffPartition(cluster.movePartsAt('a', { hasOldBlobs: () => hasOldBlobs }), 0));
   const stats = await Promise.all(['a', 'b'].map((name) => cluster.stores.get(name)!.stat([digestBlob(bytes).hash])));
   expect(stats.map(([stat]) => stat !== undefined)).toEqual([false, isLeft]);
   await cluster.close();

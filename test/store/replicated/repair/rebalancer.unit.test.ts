@@ -11,29 +11,29 @@ import { MemoryCluster } from '../../../support/memory-cluster.js';
 import { TurnClock } from '../../../support/turn-clock.js';
 
 it.each([
-  { name: 'reports when a node has blobs only of its own partitions', replicas: ['a'], leaving: [], isTold: true },
+  { name: 'reports when a node has blobs only of its own partitions', replicas: ['a'], leaving: [], isNotified: true },
   {
     name: 'does not report while a node has blobs that it cannot hand off',
     replicas: ['b'],
     leaving: ['a'],
-    isTold: false,
+    isNotified: false,
   },
-])('$name', async ({ replicas, leaving, isTold }) => {
+])('$name', async ({ replicas, leaving, isNotified }) => {
   const clock = new TurnClock(limits.antiEntropyPauseMillisecondsMax / 2);
   const placement = { bits: 0, groups: [{ replicas, joining: [], leaving }] };
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement, clock });
   cluster.down.add('b');
-  let timesTold = 0;
+  let notifiedCount = 0;
   const mover = new Rebalancer({
     ...cluster.movePartsAt('a'),
     kv: cluster.kv,
-    onInPlace: async () => void timesTold++,
+    onInPlace: async () => void notifiedCount++,
     onFailed: () => {},
   });
   mover.start();
   await sleep(clock, 5 * limits.antiEntropyPauseMillisecondsMax);
   await mover.close();
-  expect(timesTold > 0).toBe(isTold);
+  expect(notifiedCount > 0).toBe(isNotified);
   await cluster.close();
   clock.stop();
 });
@@ -68,25 +68,25 @@ it('moves a partition only once, even if the map shows other changes first', asy
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
   const { behind } = cluster;
   const deps = cluster.movePartsAt('a');
-  let tellOfChange = () => {};
+  let notifyChange = () => {};
   let [begunCount, endedCount] = [0, 0];
   const mover = new Rebalancer({
     ...deps,
     map: {
       ...deps.map,
       onChange(listener) {
-        tellOfChange = listener;
+        notifyChange = listener;
         return () => {};
       },
     },
     behind: {
       staleSince: (missed) => behind.staleSince(missed),
       note: (missed) => behind.note(missed),
-      fillBegins(...fill) {
+      beginBackfill(...fill) {
         begunCount++;
-        return behind.fillBegins(...fill);
+        return behind.beginBackfill(...fill);
       },
-      fillEnds: (...fill) => behind.fillEnds(...fill).finally(() => endedCount++),
+      endBackfill: (...fill) => behind.endBackfill(...fill).finally(() => endedCount++),
     },
     kv: cluster.kv,
     onInPlace: async () => {},
@@ -94,7 +94,7 @@ it('moves a partition only once, even if the map shows other changes first', asy
   });
   mover.start();
   await expect.poll(() => endedCount).toBe(1);
-  tellOfChange();
+  notifyChange();
   await mover.close();
   expect(begunCount).toBe(1);
   await cluster.close();

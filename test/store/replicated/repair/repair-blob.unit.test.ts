@@ -67,13 +67,13 @@ async function isKept(): Promise<(boolean | undefined)[]> {
 it.each([true, undefined] as const)(
   'missing and damaged replicas are rewritten from the last good one (collectable: %s)',
   async (collectable) => {
-    const mend = await openCluster();
+    const repair = await openCluster();
     for (const name of ['b', 'c']) await storeOf(name).write(bytes, { collectable });
     storeOf('c').isDamaged = true;
-    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 2 });
+    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 2 });
     expect(storeOf('c').isDamaged).toBe(false);
     expect(await isKept()).toEqual(names.map(() => collectable === undefined));
-    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 0 });
+    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 0 });
   },
 );
 
@@ -83,35 +83,35 @@ it.each([
 ])(
   'a repaired replica is standalone if that on $standalone is, although that on $collectable is not',
   async ({ standalone, collectable }) => {
-    const mend = await openCluster();
+    const repair = await openCluster();
     await storeOf(standalone).write(bytes);
     await storeOf(collectable).write(bytes, { collectable: true });
-    expect(await mend()).toEqual({ isWhole: true, mendedCopies: 1 });
+    expect(await repair()).toEqual({ isWhole: true, mendedCopies: 1 });
     expect((await isKept())[0]).toBe(true);
   },
 );
 
 it('a blob is lost when no replica is intact', async () => {
-  const mend = await openCluster();
+  const repair = await openCluster();
   await storeOf('b').write(bytes);
   storeOf('b').isDamaged = true;
-  expect(await mend()).toEqual({ isWhole: false, mendedCopies: 0 });
+  expect(await repair()).toEqual({ isWhole: false, mendedCopies: 0 });
   expect(await isKept()).toEqual([undefined, true, undefined]);
 });
 
 it('a node that accepts no writes is marked stale, and an unresponsive one is skipped', async () => {
-  const mend = await openCluster();
+  const repair = await openCluster();
   await storeOf('b').write(bytes);
   await storeOf('c').close();
   storeOf('a').write = async () => {
     throw new CairnError('no_space', 'the disk is full');
   };
-  expect(await mend('c')).toEqual({ isWhole: true, mendedCopies: 0 });
+  expect(await repair('c')).toEqual({ isWhole: true, mendedCopies: 0 });
   expect(await cluster.readBehind()).toEqual(['a/0']);
 });
 
 it('a blob that is deleted during the repair is not resurrected', async () => {
-  const mend = await openCluster();
+  const repair = await openCluster();
   await storeOf('b').write(bytes);
   const { write } = DamagedStore.prototype;
   storeOf('a').write = async (...blob) => {
@@ -119,6 +119,6 @@ it('a blob that is deleted during the repair is not resurrected', async () => {
     await storeOf('b').delete([hash]);
     return result;
   };
-  await mend();
+  await repair();
   expect(await isKept()).toEqual([undefined, undefined, undefined]);
 });

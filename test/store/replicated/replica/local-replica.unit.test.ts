@@ -43,13 +43,13 @@ function open() {
   return { own, learn };
 }
 
-const codesOf = (answers: Awaited<ReturnType<LocalReplica['writeMany']>>) =>
-  answers.map((answer) => (answer instanceof CairnError ? answer.code : 'stored'));
+const codesOf = (results: Awaited<ReturnType<LocalReplica['writeMany']>>) =>
+  results.map((result) => (result instanceof CairnError ? result.code : 'stored'));
 
 it('admits all blobs except those of other partitions', async () => {
   const { own } = open();
-  const answers = await own.writeMany(blobs);
-  expect(codesOf(answers)).toEqual(blobs.map((blob) => (isOfSecond(blob) ? 'conflict' : 'stored')));
+  const results = await own.writeMany(blobs);
+  expect(codesOf(results)).toEqual(blobs.map((blob) => (isOfSecond(blob) ? 'conflict' : 'stored')));
 });
 
 it('admits all blobs except those that are being deleted', async () => {

@@ -7,14 +7,14 @@ it('lets many lookups wait for one transaction without a listener warning', asyn
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   const clock = new ManualClock();
-  const condemned = new PendingDeletes({ clock, onLost: async () => {} });
+  const pendingDeletes = new PendingDeletes({ clock, onLost: async () => {} });
   const { hash } = digestBlob(new Uint8Array(1));
-  condemned.begin('sweep', 'unneeded');
-  condemned.condemn('sweep', [hash]);
+  pendingDeletes.begin('delete', 'unneeded');
+  pendingDeletes.condemn('delete', [hash]);
 
-  const calls = Array.from({ length: 50 }, () => condemned.decided([hash]));
+  const calls = Array.from({ length: 50 }, () => pendingDeletes.decided([hash]));
   expect(clock.waiting).toBeGreaterThan(calls.length);
-  condemned.end('sweep');
+  pendingDeletes.end('delete');
   await Promise.all(calls);
   expect(clock.waiting).toBe(0);
   expect(warn).not.toHaveBeenCalled();
