@@ -6,8 +6,9 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { BlockClient, BlockVersion } from '../client/services/block-client.js';
 import { parseBytes } from '../server/config/parse-settings.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addCommand } from './command/help.js';
+import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
 import { parseCount } from './terminal/format.js';
@@ -24,50 +25,68 @@ interface WriteFlags {
   readonly size: string;
 }
 
-const inoHelp = 'the number of the file, of your choice';
+const inoHelp = 'file number of your choice, from 1 to 2^64 - 1';
 
 export function addBlockCommand(program: Command): void {
-  const block = program
-    .command('block')
-    .description('files of numbered blocks, of which each write makes a version: write, read, ls, versions, prune, rm');
-  addSharedOptions(block.command('write'))
-    .description('append blocks, or store one at its place; prints the number of each')
+  const block = addCommand(program, 'block', {
+    summary: 'store and read block files: versioned arrays of blocks',
+    details: ['A block file is identified by a number. Every write creates a version.'],
+    examples: ['cairn block write 7 disk.img', 'cairn block read 7 -o disk.img'],
+  });
+  addClientCommand(block, 'write', {
+    summary: 'append blocks, or write one block at an index',
+    details: ['Prints the index of each block written.'],
+    examples: ['cairn block write 7 disk.img --size 64KiB', 'cairn block write 7 block.bin --at 3'],
+  })
     .argument('<ino>', inoHelp)
-    .argument('[file]', 'by default standard input')
-    .option('--at <number>', 'all of the input is this block, the first being 0')
-    .option('--size <bytes>', 'cut the input into blocks of this size, as in 64KiB', '1MiB')
+    .argument('[file]', 'input file (default: standard input)')
+    .option('--at <number>', 'write the whole input as the block at this index, counted from 0')
+    .option('--size <bytes>', 'split the input into blocks of this size, such as 64KiB', '1MiB')
     .action((ino: string, path: string | undefined, flags: WriteFlags, command: Command) =>
       run(command, (blocks, context) => write(blocks, context, parseIno(ino), path, flags)),
     );
-  addSharedOptions(block.command('read'))
-    .description('write the bytes of blocks one after the other; a hole has none')
+  addClientCommand(block, 'read', {
+    summary: 'read a range of blocks, concatenated',
+    details: ['Holes produce no output.'],
+    examples: ['cairn block read 7 --first 2 --last 5 -o range.bin'],
+  })
     .argument('<ino>', inoHelp)
-    .option('--first <number>', 'begin with this block')
-    .option('--last <number>', 'end with this block')
-    .option('--file-version <number>', 'as the file was after so many writes')
+    .option('--first <number>', 'index of the first block to read')
+    .option('--last <number>', 'index of the last block to read')
+    .option('--file-version <number>', 'read this version (default: latest)')
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action((ino: string, flags: ReadFlags, command: Command) =>
       run(command, (blocks, context) => read(blocks, context, parseIno(ino), flags)),
     );
-  addSharedOptions(block.command('ls'))
-    .description('print "ino<tab>version<tab>time<tab>blocks<tab>bytes" for the newest version of every file')
-    .action((_flags: object, command: Command) => run(command, list));
-  addSharedOptions(block.command('rm'))
-    .description('delete a file with all its versions')
+  addClientCommand(block, 'ls', {
+    summary: 'list the block files',
+    details: ['Prints "ino<tab>version<tab>time<tab>blocks<tab>bytes" for the latest version of each file.'],
+    examples: ['cairn block ls'],
+  }).action((_flags: object, command: Command) => run(command, list));
+  addClientCommand(block, 'rm', {
+    summary: 'delete a block file with all its versions',
+    examples: ['cairn block rm 7'],
+  })
     .argument('<ino>', inoHelp)
     .action((ino: string, _flags: object, command: Command) =>
       run(command, (blocks, { signal }) => blocks.remove(parseIno(ino), { signal })),
     );
-  addSharedOptions(block.command('versions'))
-    .description('print "version<tab>time<tab>blocks<tab>bytes" for every version, the newest first')
+  addClientCommand(block, 'versions', {
+    summary: 'list the versions of a block file',
+    details: ['Prints "version<tab>time<tab>blocks<tab>bytes" for each version, newest first.'],
+    examples: ['cairn block versions 7'],
+  })
     .argument('<ino>', inoHelp)
     .action((ino: string, _flags: object, command: Command) =>
       run(command, (blocks, context) => show(context, blocks.versions(parseIno(ino), context))),
     );
-  addKeepOptions(addSharedOptions(block.command('prune')))
-    .description(
-      'remove old versions that no --keep option keeps, and print them; the newest stays. The server then deletes the blocks that only they needed',
-    )
+  addKeepOptions(
+    addClientCommand(block, 'prune', {
+      summary: 'delete old versions of a block file',
+      details: [pruneHelp],
+      examples: ['cairn block prune 7 --keep-last 10'],
+    }),
+  )
     .argument('<ino>', inoHelp)
     .action((ino: string, flags: KeepFlags, command: Command) =>
       run(command, (blocks, context) => {

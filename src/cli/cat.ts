@@ -6,16 +6,20 @@ import { limits } from '../base/limits.js';
 import { treeSource } from '../client/blobs/tree-source.js';
 import type { FileItem } from '../format/tree/tree-item.js';
 import { TreeReader } from '../format/tree/tree-reader.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { notInTree } from './ls-tree.js';
 import { formatPath } from './terminal/format.js';
 
 export function addCatCommand(program: Command): void {
-  addSharedOptions(program.command('cat'))
-    .description('write a file of a tree to standard output; follows symbolic links inside the tree')
+  addClientCommand(program, 'cat', {
+    summary: 'write one file of a tree to standard output',
+    details: ['Follows symbolic links within the tree.'],
+    examples: ['cairn cat site index.html'],
+  })
+    .showHelpAfterError('(cat takes a tree and a path; `cairn get` reads a blob, `cairn file get` a named file)')
     .argument('<tree>', treeHelp)
-    .argument('<path>', 'of the file')
+    .argument('<path>', 'path of the file in the tree')
     .action((tree: string, path: string, _flags: object, command: Command) =>
       runCommand(command, (context) => cat(context, tree, path)),
     );

@@ -6,24 +6,23 @@ import { treeSource } from '../client/blobs/tree-source.js';
 import { diffTrees, type TreeChange, timesDiffer } from '../format/tree/diff-trees.js';
 import type { TreeItem } from '../format/tree/tree-item.js';
 import type { Difference } from './checkout/entry-worker.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { itemJson } from './ls-tree.js';
 import { exitCodes } from './terminal/exit-codes.js';
 import { formatPath } from './terminal/format.js';
 
 export function addDiffCommand(program: Command): void {
-  addSharedOptions(program.command('diff'))
-    .description('print in what two trees differ: A added, D deleted, M modified; exits with 1 if they do')
+  addClientCommand(program, 'diff', {
+    summary: 'compare two trees',
+    details: [
+      'Prints "A path" (added), "D path" (deleted) or "M path" (modified). If more than the content changed, an M line lists the changes: "M path (mode)", "M path (content, mode)", "M path (type)", or "M path (time)" if both trees record times.',
+      'Like diff(1), exits with 0 if the trees are equal and with 1 if they differ.',
+    ],
+    examples: ['cairn diff site@1 site'],
+  })
     .argument('<before>', treeHelp)
-    .argument('<after>', 'another')
-    .addHelpText(
-      'after',
-      `
-Lines are "A path", "D path" and "M path". A modified entry whose content is the same, or not alone has changed, says what
-has: "M path (mode)", "M path (content, mode)", "M path (type)"; and "M path (time)", where both trees keep times.
-Exit codes as of diff(1): 0 when the trees are the same, 1 when they differ, others when that could not be found out.`,
-    )
+    .argument('<after>', 'the tree to compare it with')
     .action((before: string, after: string, _flags: object, command: Command) =>
       runCommand(command, (context) => diff(context, before, after)),
     );

@@ -4,19 +4,21 @@ import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
+import { commandName } from '../base/node/command-name.js';
 import { ordinaryFile } from '../base/node/ordinary-file.js';
 import type { FileClient } from '../client/files/file-client.js';
 import type { FileEntry } from '../client/files/file-shapes.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { addCopiesOption, type CopiesFlags, copiesOf } from './command/copies-option.js';
-import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/copies-option.js';
+import { addCommand, type CommandHelp } from './command/help.js';
+import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { tellChanged } from './files/changed-file.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { nameFiles } from './terminal/file-names.js';
 import { formatPath, parseCount } from './terminal/format.js';
 
-interface FileFlags extends CopiesFlags {
+interface FileFlags extends ReplicasFlags {
   readonly name?: string;
   readonly keepPaths?: boolean;
   readonly failIfExists?: boolean;
@@ -25,23 +27,35 @@ interface FileFlags extends CopiesFlags {
 }
 
 export function addFileCommand(program: Command): void {
-  const file = program.command('file').description('files by name: put, get, ls, info, versions, restore, prune, rm');
-  const add = (name: string, description: string) => addSharedOptions(file.command(name)).description(description);
-
-  addCopiesOption(
-    add('put', 'store files, or new versions of them; goes on with what was broken off; prints "id<tab>name"'),
+  const file = addCommand(program, 'file', {
+    summary: 'store and read named, versioned files',
+    details: ['Files are split into deduplicated chunks, so a new version stores only the chunks that changed.'],
+    examples: ['cairn file put report.pdf', 'cairn file get report.pdf -o copy.pdf'],
+  });
+  const add = (name: string, help: CommandHelp) => addClientCommand(file, name, help);
+  const fileHelp = 'file name or ID';
+  addReplicasOption(
+    add('put', {
+      summary: 'upload files, or new versions of them',
+      details: ['Resumes an interrupted upload of the same content. Prints "id<tab>name" for each file.'],
+      examples: ['cairn file put report.pdf', 'tar c src | cairn file put - --name src.tar'],
+    }),
   )
-    .argument('<path...>', 'files, or - for standard input, with --name')
-    .option('--name <name>', 'store the one file under this name; its own without')
-    .option('--keep-paths', 'name files by their paths as they are given, and not by the last part alone')
-    .option('--fail-if-exists', 'refuse names that are taken')
+    .argument('<path...>', 'local files, or - for standard input (requires --name)')
+    .option('--name <name>', 'store a single file under this name (default: its base name)')
+    .option('--keep-paths', 'use each path as given as the name, instead of its base name')
+    .option('--fail-if-exists', 'fail if the name exists, instead of adding a version')
     .action((paths: string[], flags: FileFlags, command: Command) =>
       run(command, (client, context) => put(client, context, paths, flags)),
     );
-  add('get', 'write the bytes of a file; a broken connection is taken up again')
-    .argument('<file>', 'its id, or its name')
-    .option('-o, --output <path>', 'to this file instead of standard output')
-    .option('--file-version <number>', 'of this version')
+  add('get', {
+    summary: 'download a file',
+    details: ['Resumes after a broken connection.'],
+    examples: ['cairn file get report.pdf --file-version 2 -o old.pdf'],
+  })
+    .argument('<file>', fileHelp)
+    .option('-o, --output <path>', 'write to this file instead of standard output')
+    .option('--file-version <number>', 'download this version (default: latest)')
     .action((id: string, { output, fileVersion }: FileFlags, command: Command) =>
       run(command, async (client, context) => {
         const version = fileVersion === undefined ? undefined : parseCount(fileVersion, 'version');
@@ -54,8 +68,12 @@ export function addFileCommand(program: Command): void {
         });
       }),
     );
-  add('ls', 'print "id<tab>size<tab>name" for every file, in order')
-    .argument('[prefix]', 'only names that begin so')
+  add('ls', {
+    summary: 'list files by name',
+    details: ['Prints "id<tab>size<tab>name" for each file.'],
+    examples: ['cairn file ls reports/'],
+  })
+    .argument('[prefix]', 'only names with this prefix')
     .action((prefix: string | undefined, _: object, command: Command) =>
       run(command, async (client, context) => {
         for (let page = 1; ; page++) {
@@ -68,8 +86,8 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('info', 'print what is known of a file')
-    .argument('<file>')
+  add('info', { summary: 'show the metadata of a file', examples: ['cairn file info report.pdf'] })
+    .argument('<file>', fileHelp)
     .action((id: string, _: object, command: Command) =>
       run(command, async (client, context) => {
         const info = await client.info(await idOf(client, id));
@@ -77,8 +95,12 @@ export function addFileCommand(program: Command): void {
         show(context, info, lines.join('\n'));
       }),
     );
-  add('versions', 'print "version<tab>size<tab>time" for every version, the newest first')
-    .argument('<file>')
+  add('versions', {
+    summary: 'list the versions of a file',
+    details: ['Prints "version<tab>size<tab>time" for each version, newest first.'],
+    examples: ['cairn file versions report.pdf'],
+  })
+    .argument('<file>', fileHelp)
     .action((id: string, _: object, command: Command) =>
       run(command, async (client, context) => {
         const fileId = await idOf(client, id);
@@ -92,9 +114,13 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('restore', 'make an earlier version the newest; prints its number')
-    .argument('<file>')
-    .argument('<version>')
+  add('restore', {
+    summary: 'make an earlier version the latest',
+    details: ['Prints the new version number.'],
+    examples: ['cairn file restore report.pdf 2'],
+  })
+    .argument('<file>', fileHelp)
+    .argument('<version>', 'version to restore')
     .action((id: string, version: string, _: object, command: Command) =>
       run(command, async (client, context) => {
         const info = await client.restore(await idOf(client, id), parseCount(version, 'version'));
@@ -102,12 +128,13 @@ export function addFileCommand(program: Command): void {
       }),
     );
   addKeepOptions(
-    add(
-      'prune',
-      'remove old versions that no --keep option keeps, and print them; the newest stays. The server then deletes the data that only they needed',
-    ),
+    add('prune', {
+      summary: 'delete old versions of files',
+      details: [pruneHelp],
+      examples: ['cairn file prune report.pdf --keep-last 10'],
+    }),
   )
-    .argument('<file...>')
+    .argument('<file...>', 'file names or IDs')
     .action((ids: string[], flags: KeepFlags, command: Command) =>
       run(command, async (client, context) => {
         const rule = keepRuleOf(flags);
@@ -123,8 +150,8 @@ export function addFileCommand(program: Command): void {
         }
       }),
     );
-  add('rm', 'delete files with all their versions, for good')
-    .argument('<file...>')
+  add('rm', { summary: 'permanently delete files with all their versions', examples: ['cairn file rm report.pdf'] })
+    .argument('<file...>', 'file names or IDs')
     .action((ids: string[], _: object, command: Command) =>
       run(command, async (client) => {
         for (const id of ids) await client.delete(await idOf(client, id));
@@ -153,7 +180,7 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
     if (flags.name === undefined) {
       throw new CairnError(
         'invalid_argument',
-        'standard input has no name: give --name, or store it without one by cairn put -',
+        'standard input needs --name; to store it as a blob without a name, use `cairn put -`',
       );
     }
     const spooled = await spoolStdin(context.signal);
@@ -165,9 +192,12 @@ async function put(client: FileClient, context: CommandContext, paths: string[],
     return;
   }
   const ifExists = flags.failIfExists === true ? 'fail' : 'version';
-  const copiesMin = copiesOf(flags);
+  const copiesMin = minReplicasOf(flags);
   for (const { path, name: ownName } of nameFiles(paths, flags.keepPaths === true)) {
     const name = flags.name ?? ownName;
+    if ((await stat(path).catch(() => undefined))?.isDirectory()) {
+      throw new CairnError('invalid_argument', `${path} is a directory: use \`${commandName()} sync\` to store it`);
+    }
     const { size, mtimeMs } = await ordinaryFile(path);
     const progress = context.startProgress(formatPath(name));
     progress.expect(size);

@@ -6,9 +6,9 @@ import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { resolveRange } from '../base/range.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
-import { parseRange } from './command/range-argument.js';
+import { parseRange, rangeHelp } from './command/range-argument.js';
 import { downloadToFile } from './files/download-file.js';
 import { writePieces } from './files/write-pieces.js';
 import { digestJson, parseCount } from './terminal/format.js';
@@ -22,16 +22,16 @@ interface GetFlags {
 }
 
 export function addGetCommand(program: Command): void {
-  addSharedOptions(program.command('get'))
-    .description('read a blob; a broken connection is taken up again')
+  addClientCommand(program, 'get', {
+    summary: 'download a blob',
+    details: ['Resumes after a broken connection.'],
+    examples: ['cairn get ea8f163d -o hello.txt', 'cairn get ea8f163d --range 1:3 --verify'],
+  })
     .argument('<digest>', digestHelp)
-    .option('--range <start:length>', 'only these bytes; without a length to the end')
-    .option('--verify', 'write only bytes that are proven to be those of the digest, also of a range')
-    .option(
-      '--file',
-      "the digest is that of a file's manifest, as cairn file info tells it: write the file, proven from there",
-    )
-    .option('--jobs <count>', 'parts fetched at once; needs -o')
+    .option('--range <start:length>', rangeHelp)
+    .option('--verify', 'verify each piece against the digest before writing it; also works for ranges')
+    .option('--file', 'treat the digest as a file manifest (see "cairn file info") and download that file, verified')
+    .option('--jobs <count>', 'number of concurrent range requests; requires -o (default: 1)')
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action((text: string, flags: GetFlags, command: Command) =>
       runCommand(command, (context) => get(context, text, flags)),

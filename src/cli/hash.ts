@@ -2,15 +2,18 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { spoolStdin } from './files/stdin-file.js';
 import { digestJson, formatDigest, formatPath } from './terminal/format.js';
 
 export function addHashCommand(program: Command): void {
-  addSharedOptions(program.command('hash'))
-    .description('print "blake3:<hex> <size> <name>" for each file, and store nothing')
-    .argument('<file...>', 'files, or - for standard input')
+  addClientCommand(program, 'hash', {
+    summary: 'compute the digests of local files without uploading them',
+    details: ['Prints "blake3:<hex> <size> <name>" for each file. Needs no server.'],
+    examples: ['cairn hash README.md LICENSE'],
+  })
+    .argument('<file...>', 'local files, or - for standard input')
     .action((names: string[], _flags: object, command: Command) =>
       runCommand(command, (context) => hash(context, names)),
     );

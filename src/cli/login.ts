@@ -9,25 +9,26 @@ import { limits } from '../base/limits.js';
 import { commandName } from '../base/node/command-name.js';
 import { connect } from '../client/connect.js';
 import type { AccountClient } from '../client/services/account-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { anonymousConnection, type Connection, type ConnectionFlags } from './command/connection.js';
 import { type SavedLogin, savedLogin, saveLogin } from './command/saved-logins.js';
 import { readAccountName, readLoginPassword } from './terminal/secret-input.js';
 
 export function addLoginCommand(program: Command): void {
-  addSharedOptions(program.command('login'))
-    .description(
-      'log in to the server, for all commands to come; the password is asked for, or read from standard input',
-    )
-    .action((_flags: object, command: Command) =>
-      runCommand(command, (context) => login(context, command.optsWithGlobals()), anonymousConnection),
-    );
+  addClientCommand(program, 'login', {
+    summary: 'log in and save a token for later commands',
+    details: ['Prompts for the password, or reads it from standard input.'],
+    examples: ['cairn login --user ann --server https://cairn.example.com'],
+  }).action((_flags: object, command: Command) =>
+    runCommand(command, (context) => login(context, command.optsWithGlobals()), anonymousConnection),
+  );
 }
 
 export function addLogoutCommand(program: Command): void {
-  addSharedOptions(program.command('logout'))
-    .description('end the login at the server, and forget it')
-    .action((_flags: object, command: Command) => runCommand(command, logout, anonymousConnection));
+  addClientCommand(program, 'logout', {
+    summary: 'revoke and delete the saved login',
+    examples: ['cairn logout'],
+  }).action((_flags: object, command: Command) => runCommand(command, logout, anonymousConnection));
 }
 
 async function login(context: CommandContext, { token, user }: ConnectionFlags): Promise<void> {

@@ -2,20 +2,22 @@
 
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { treeHelp } from './command/tree-argument.js';
 import { type LsTreeFlags, lsTree } from './ls-tree.js';
 import { digestJson, formatDigest } from './terminal/format.js';
 
 export function addLsCommand(program: Command): void {
-  addSharedOptions(program.command('ls'))
-    .description('print "blake3:<hex> <size>" for every blob, in order of digest; with a tree, what is in it')
-    .argument('[tree]', `of a tree: ${treeHelp}; prints "mode size digest path" for each entry, in order of path`)
-    .argument('[path]', 'only the entry at this path of the tree, or those below it')
-    .option(
-      '--times',
-      'of a tree that has them: also print when files were modified, as in "mode size digest time path"',
-    )
+  addClientCommand(program, 'ls', {
+    summary: 'list all blobs, or the entries of a tree',
+    details: [
+      'Without arguments, prints "blake3:<hex> <size>" for each blob, in digest order. With a tree, prints "mode size digest path" for each entry, in path order.',
+    ],
+    examples: ['cairn ls', 'cairn ls site images'],
+  })
+    .argument('[tree]', treeHelp)
+    .argument('[path]', 'list only the entries at or below this path')
+    .option('--times', 'print modification times before the paths, if the tree records them')
     .action((tree: string | undefined, path: string | undefined, flags: LsTreeFlags, command: Command) =>
       runCommand(command, (context) => (tree === undefined ? ls(context, flags) : lsTree(context, tree, path, flags))),
     );

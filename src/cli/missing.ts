@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashKey, toDigest } from '../base/digest.js';
 import type { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { parseCount, parseDigest } from './terminal/format.js';
 import { readLines, standardInput, wrongLine } from './terminal/read-lines.js';
 
@@ -17,9 +17,13 @@ interface Item {
 }
 
 export function addMissingCommand(program: Command): void {
-  addSharedOptions(program.command('missing'))
-    .description('read "blake3:<hex> <size>" lines, or those of b3sum, and print those whose blobs are missing')
-    .action((_flags: object, command: Command) => runCommand(command, missing));
+  addClientCommand(program, 'missing', {
+    summary: 'filter a list of digests down to those that the server lacks',
+    details: [
+      'Reads lines from standard input as printed by hash, put, ls or b3sum, and prints those whose blobs are missing.',
+    ],
+    examples: ['cairn hash *.jpg | cairn missing'],
+  }).action((_flags: object, command: Command) => runCommand(command, missing));
 }
 
 async function missing(context: CommandContext): Promise<void> {

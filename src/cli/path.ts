@@ -5,12 +5,15 @@ import { formatHash } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { commandName } from '../base/node/command-name.js';
 import { absent } from './command/absent.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 export function addPathCommand(program: Command): void {
-  addSharedOptions(program.command('path'))
-    .description('print the file of each blob that has one of its own on this machine; for reading only')
+  addClientCommand(program, 'path', {
+    summary: 'print the local file path of blobs',
+    details: ['Works for blobs larger than 64 KiB on a server on this machine. Do not modify these files.'],
+    examples: ['cairn path 3f7a9c21'],
+  })
     .argument('<digest...>', digestHelp)
     .action((texts: string[], _flags: object, command: Command) =>
       runCommand(command, (context) => path(context, texts)),

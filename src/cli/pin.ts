@@ -4,18 +4,25 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { type BlobHash, formatHash } from '../base/digest.js';
 import type { Pin, RetentionClient } from '../client/services/retention-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { treeHelp, treeOf } from './command/tree-argument.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addCommand } from './command/help.js';
+import { treeOf } from './command/tree-argument.js';
 import { formatPath } from './terminal/format.js';
 
 export function addPinCommand(program: Command): void {
-  const pin = program.command('pin').description('keep blobs under a name: add, ls (also without saying so), rm');
-  addSharedOptions(pin.command('add'))
-    .description(
-      'keep these until the pin is removed; of a tree or a file, all that it is made of; prints them as ls does',
-    )
-    .argument('<name>', 'a new one, or one that has pins already')
-    .argument('<digest...>', `of a blob, a tree, or the manifest that cairn file info shows: ${treeHelp}`)
+  const pin = addCommand(program, 'pin', {
+    summary: 'protect blobs, trees and files from deletion',
+    examples: ['cairn pin add release site@3', 'cairn pin'],
+  });
+  addClientCommand(pin, 'add', {
+    summary: 'pin blobs, trees or file versions under a name',
+    details: [
+      'Pinning a tree or a file protects all blobs that it references. Prints the pins in the format of "pin ls".',
+    ],
+    examples: ['cairn pin add release site@3 ea8f163d'],
+  })
+    .argument('<name>', 'pin name, new or existing')
+    .argument('<digest...>', 'tree name, or digest of a blob, a tree or a file manifest (see "cairn file info")')
     .action((name: string, texts: string[], _flags: object, command: Command) =>
       run(command, async (retention, context) => {
         await eachOf(context, texts, async (hash) => {
@@ -23,9 +30,17 @@ export function addPinCommand(program: Command): void {
         });
       }),
     );
-  addSharedOptions(pin.command('ls', { isDefault: true }))
-    .description('print "name<tab>time<tab>kind<tab>digest" for every pin; the kind is blob, tree or file')
-    .argument('[name]', 'only pins of this name')
+  addClientCommand(
+    pin,
+    'ls',
+    {
+      summary: 'list pins (default)',
+      details: ['Prints "name<tab>time<tab>kind<tab>digest" for each pin. The kind is blob, tree or file.'],
+      examples: ['cairn pin ls release'],
+    },
+    { isDefault: true },
+  )
+    .argument('[name]', 'only pins with this name')
     .action((name: string | undefined, _flags: object, command: Command) =>
       run(command, async (retention, context) => {
         for await (const each of retention.pins(name, { signal: context.signal })) {
@@ -34,12 +49,15 @@ export function addPinCommand(program: Command): void {
         }
       }),
     );
-  addSharedOptions(pin.command('rm'))
-    .description(
-      'remove all pins of a name, or some; the server then deletes the chunks and named-tree data that only they kept, and a cache may evict the rest',
-    )
-    .argument('<name>')
-    .argument('[digest...]', treeHelp)
+  addClientCommand(pin, 'rm', {
+    summary: 'remove pins',
+    details: [
+      'Data of files and named trees that only these pins referenced is then garbage-collected. A cache may evict the other blobs.',
+    ],
+    examples: ['cairn pin rm release'],
+  })
+    .argument('<name>', 'pin name')
+    .argument('[digest...]', 'unpin only these digests or tree names (default: all)')
     .action((name: string, texts: string[], _flags: object, command: Command) =>
       run(command, async (retention, context) => {
         const { signal } = context;

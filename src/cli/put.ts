@@ -6,8 +6,8 @@ import type { Digest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { addCopiesOption, type CopiesFlags, copiesOf } from './command/copies-option.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/copies-option.js';
 import { copyFile, tellChanged } from './files/changed-file.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { readSmallFile } from './files/small-file.js';
@@ -17,7 +17,7 @@ import { digestJson, formatBytes, formatDigest } from './terminal/format.js';
 import { OrderedLines } from './terminal/ordered-lines.js';
 import { openText, readLines } from './terminal/read-lines.js';
 
-interface PutFlags extends CopiesFlags {
+interface PutFlags extends ReplicasFlags {
   readonly filesFrom?: string;
   readonly null?: boolean;
 }
@@ -36,11 +36,22 @@ interface FileItem {
 }
 
 export function addPutCommand(program: Command): void {
-  addCopiesOption(addSharedOptions(program.command('put')))
-    .description('store files; prints "blake3:<hex> <size> <name>" for each')
-    .argument('[file...]', 'files, or - for standard input')
-    .option('--files-from <list>', 'read file names from this file (- for standard input), one a line')
-    .option('-0, --null', 'names in the list end in NUL bytes instead of newlines')
+  addReplicasOption(
+    addClientCommand(program, 'put', {
+      summary: 'upload files as blobs',
+      details: [
+        'Prints "blake3:<hex> <size> <name>" for each file. Skips blobs that the server has. The names are not stored; for that, use "cairn file put" or "cairn sync".',
+      ],
+      examples: [
+        'cairn put README.md LICENSE',
+        'printf hello | cairn put -',
+        'find . -type f -print0 | cairn put --files-from - -0',
+      ],
+    }),
+  )
+    .argument('[file...]', 'local files, or - for standard input')
+    .option('--files-from <list>', 'read file names from this file, one per line; - for standard input')
+    .option('-0, --null', 'names in the list are separated by NUL instead of newline')
     .action((files: string[], flags: PutFlags, command: Command) =>
       runCommand(command, (context) => put(context, files, flags)),
     );
@@ -71,7 +82,7 @@ class PutCommand {
     private readonly context: CommandContext,
     flags: PutFlags,
   ) {
-    this.#copiesMin = copiesOf(flags);
+    this.#copiesMin = minReplicasOf(flags);
     this.#startedAt = context.clock.monotonic();
     this.#progress = context.startProgress('put');
     this.#lines = new OrderedLines((line) => context.output.line(line));

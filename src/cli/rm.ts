@@ -6,7 +6,7 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { inRunsOf } from '../client/transport/wire.js';
 import { absent } from './command/absent.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 interface RmFlags {
@@ -18,11 +18,14 @@ interface RmFlags {
 type Deletion = (hashes: readonly BlobHash[]) => Promise<boolean[]>;
 
 export function addRmCommand(program: Command): void {
-  addSharedOptions(program.command('rm'))
-    .description('delete blobs that nothing needs; prints the digest of each that was there')
+  addClientCommand(program, 'rm', {
+    summary: 'delete blobs',
+    details: ['Prints the digest of each deleted blob. Refuses to delete a referenced blob unless --force is given.'],
+    examples: ['cairn rm ea8f163d'],
+  })
     .argument('<digest...>', digestHelp)
-    .option('-f, --force', 'also delete what files, named trees or other data need; absent blobs are no error')
-    .option('--dry-run', 'only say what would go, and what would not')
+    .option('-f, --force', 'also delete blobs that files, named trees or other data reference; ignore missing blobs')
+    .option('--dry-run', 'report what would be deleted or refused, without deleting')
     .action((texts: string[], flags: RmFlags, command: Command) =>
       runCommand(command, (context) => rm(context, texts, flags)),
     );

@@ -3,9 +3,9 @@
 import type { Command } from 'commander';
 import { resolveRange } from '../base/range.js';
 import { sliceBytes } from '../lib/blake3/slice/slice-walk.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobOf, digestHelp } from './command/digest-argument.js';
-import { parseRange } from './command/range-argument.js';
+import { parseRange, rangeHelp } from './command/range-argument.js';
 import { writePieces } from './files/write-pieces.js';
 
 interface SliceFlags {
@@ -14,12 +14,15 @@ interface SliceFlags {
 }
 
 export function addSliceCommand(program: Command): void {
-  addSharedOptions(program.command('slice'))
-    .description(
-      'write a range of a blob with its proof, for others who know the digest; cairn verify --slice opens it',
-    )
+  addClientCommand(program, 'slice', {
+    summary: 'download a byte range together with its proof',
+    details: [
+      'A recipient that knows the digest can verify and extract the range offline with "cairn verify --slice".',
+    ],
+    examples: ['cairn slice ea8f163d --range 1:3 -o range.slice'],
+  })
     .argument('<digest>', digestHelp)
-    .option('--range <start:length>', 'only these bytes; without a length to the end')
+    .option('--range <start:length>', rangeHelp)
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action((text: string, flags: SliceFlags, command: Command) =>
       runCommand(command, (context) => slice(context, text, flags)),

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { toDigest } from '../base/digest.js';
 import { absent } from './command/absent.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 import { digestJson, formatDigest } from './terminal/format.js';
 
@@ -13,10 +13,13 @@ interface StatFlags {
 }
 
 export function addStatCommand(program: Command): void {
-  addSharedOptions(program.command('stat'))
-    .description('print "blake3:<hex> <size>" for each blob that is there')
+  addClientCommand(program, 'stat', {
+    summary: 'check that blobs exist and print their sizes',
+    details: ['Prints "blake3:<hex> <size>" for each blob.'],
+    examples: ['cairn stat ea8f163d'],
+  })
     .argument('<digest...>', digestHelp)
-    .option('--checked', 'also print since when its bytes are known to be right; "-" if nobody has looked yet')
+    .option('--checked', 'also print the time since which each blob has been verified, or "-" if it has not been')
     .action((texts: string[], flags: StatFlags, command: Command) =>
       runCommand(command, (context) => stat(context, texts, flags)),
     );

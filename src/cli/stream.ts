@@ -5,7 +5,8 @@ import { formatTime } from '../base/clock.js';
 import { formatHash, toDigest } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
 import type { StreamClient, StreamStatus } from '../client/services/stream-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addCommand, type CommandHelp } from './command/help.js';
 import { openInput } from './files/open-input.js';
 import { writePieces } from './files/write-pieces.js';
 import { digestJson, formatDigest, formatPath, parseCount } from './terminal/format.js';
@@ -22,28 +23,41 @@ interface FollowFlags {
 }
 
 export function addStreamCommand(program: Command): void {
-  const stream = program
-    .command('stream')
-    .description('live streams, which are read while they are written: publish, follow, ls, status, stop, rm');
-  const add = (name: string, description: string) => addSharedOptions(stream.command(name)).description(description);
-
-  add('publish', 'append the input to a stream as it comes, and begin the stream if there is none; prints its digest')
-    .argument('<key>', 'the name of the stream')
-    .argument('[file]', 'by default standard input')
-    .option('--type <type>', 'what a new stream is to those who read it over HTTP, as in video/webm')
-    .option('--keep-live', 'at the end of the input, leave the stream open for more')
+  const stream = addCommand(program, 'stream', {
+    summary: 'publish and follow live streams',
+    details: ['A stream can be read while it is being written. When it ends, it becomes a blob.'],
+    examples: ['make | cairn stream publish build-log', 'cairn stream follow build-log'],
+  });
+  const add = (name: string, help: CommandHelp) => addClientCommand(stream, name, help);
+  const keyHelp = 'stream name';
+  add('publish', {
+    summary: 'append input to a stream, creating it if needed',
+    details: ['At the end of the input, ends the stream and prints its digest.'],
+    examples: ['make | cairn stream publish build-log --type text/plain'],
+  })
+    .argument('<key>', keyHelp)
+    .argument('[file]', 'input file (default: standard input)')
+    .option('--type <type>', 'Content-Type of a new stream for HTTP readers, such as video/webm')
+    .option('--keep-live', 'leave the stream open at the end of the input')
     .action((key: string, path: string | undefined, flags: PublishFlags, command: Command) =>
       run(command, (streams, context) => publish(streams, context, key, path, flags)),
     );
-  add('follow', 'write the bytes of a stream, and go on as it grows, until it is over')
-    .argument('<key>')
-    .option('--from <offset>', 'begin behind so many bytes')
-    .option('--now', 'begin with the latest metadata, and what comes from now on')
+  add('follow', {
+    summary: 'read a stream as it grows, until it ends',
+    examples: ['cairn stream follow build-log --from 1024'],
+  })
+    .argument('<key>', keyHelp)
+    .option('--from <offset>', 'start at this byte offset')
+    .option('--now', "start at the current end, preceded by the stream's latest metadata")
     .option('-o, --output <file>', 'write to this file instead of standard output')
     .action((key: string, flags: FollowFlags, command: Command) =>
       run(command, (streams, context) => follow(streams, context, key, flags)),
     );
-  add('ls', 'print "state<tab>bytes<tab>key" for every stream').action((_: object, command: Command) =>
+  add('ls', {
+    summary: 'list the streams',
+    details: ['Prints "state<tab>bytes<tab>key" for each stream. The state is live or over.'],
+    examples: ['cairn stream ls'],
+  }).action((_: object, command: Command) =>
     run(command, async (streams, { signal, output, json }) => {
       for await (const status of streams.list({ signal })) {
         output.line(
@@ -53,8 +67,8 @@ export function addStreamCommand(program: Command): void {
       }
     }),
   );
-  add('status', 'print what is known of a stream')
-    .argument('<key>')
+  add('status', { summary: 'show the state of a stream', examples: ['cairn stream status build-log'] })
+    .argument('<key>', keyHelp)
     .action((key: string, _: object, command: Command) =>
       run(command, async (streams, { signal, output, json }) => {
         const fields = fieldsOf(await streams.status(key, { signal }));
@@ -62,13 +76,16 @@ export function addStreamCommand(program: Command): void {
         else for (const [name, value] of Object.entries(fields)) output.line(`${name}\t${formatPath(String(value))}`);
       }),
     );
-  add('stop', 'end a stream, and print the digest that it has as a blob')
-    .argument('<key>')
+  add('stop', { summary: 'end a stream and print the digest of its blob', examples: ['cairn stream stop build-log'] })
+    .argument('<key>', keyHelp)
     .action((key: string, _: object, command: Command) =>
       run(command, (streams, context) => stop(streams, context, key)),
     );
-  add('rm', 'remove a stream, and its blob unless something else needs that')
-    .argument('<key>')
+  add('rm', {
+    summary: 'delete a stream, and its blob if nothing else references it',
+    examples: ['cairn stream rm build-log'],
+  })
+    .argument('<key>', keyHelp)
     .action((key: string, _: object, command: Command) =>
       run(command, (streams, { signal }) => streams.remove(key, { signal })),
     );

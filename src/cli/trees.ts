@@ -5,25 +5,31 @@ import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import type { KeepRule } from '../base/keep-rule.js';
 import type { NamedTree, NamedTreeClient } from '../client/services/named-tree-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
-import { addKeepOptions, type KeepFlags, keepRuleOf } from './command/keep-options.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
+import { addCommand } from './command/help.js';
+import { addKeepOptions, type KeepFlags, keepRuleOf, pruneHelp } from './command/keep-options.js';
 import { treeHelp, treeOf } from './command/tree-argument.js';
 import { formatPath, parseCount } from './terminal/format.js';
 
 export function addTreesCommand(program: Command): void {
-  const trees = program
-    .command('trees')
-    .description('trees that have names: ls (also without saying so), set, rm, prune')
-    .addHelpText(
-      'after',
-      `
-A name stands for a tree wherever a command takes one: docs is its newest version, docs@3 the third, and docs@2026-01-05 what
-was the newest when that day ended, in UTC. cairn sync DIRECTORY --name docs stores the next version.`,
-    );
-
-  addSharedOptions(trees.command('ls', { isDefault: true }))
-    .description('print "name@version<tab>time<tab>bytes<tab>host<tab>digest" for the newest version of every name')
-    .argument('[name]', 'all versions of this one, the newest first')
+  const trees = addCommand(program, 'trees', {
+    summary: 'manage named trees and their versions',
+    details: [
+      'Every command that takes a tree also takes a name: docs is the latest version, docs@3 is version 3, and docs@2026-01-05 is the version that was latest at the end of that day (UTC). "cairn sync DIRECTORY --name docs" stores the next version.',
+    ],
+    examples: ['cairn trees', 'cairn trees set live site@3'],
+  });
+  addClientCommand(
+    trees,
+    'ls',
+    {
+      summary: 'list named trees, or the versions of one (default)',
+      details: ['Prints "name@version<tab>time<tab>bytes<tab>host<tab>digest" for the latest version of each name.'],
+      examples: ['cairn trees ls', 'cairn trees ls site'],
+    },
+    { isDefault: true },
+  )
+    .argument('[name]', 'list all versions of this name, newest first')
     .action((name: string | undefined, _flags: object, command: Command) =>
       run(command, async (names, context) => {
         const { signal, output } = context;
@@ -33,11 +39,17 @@ was the newest when that day ended, in UTC. cairn sync DIRECTORY --name docs sto
         }
       }),
     );
-  addSharedOptions(trees.command('set'))
-    .description('give a tree that the server has a name, as its next version; prints it as ls does')
-    .argument('<name>')
+  addClientCommand(trees, 'set', {
+    summary: 'store an existing tree as the next version of a name',
+    details: ['Prints the new version in the format of "trees ls".'],
+    examples: ['cairn trees set live site@3 --if-version 7'],
+  })
+    .argument('<name>', 'name to set')
     .argument('<tree>', treeHelp)
-    .option('--if-version <number>', 'only if this is the newest version; 0: only if nothing has the name')
+    .option(
+      '--if-version <number>',
+      'compare-and-swap: fail unless this is the latest version; 0 means that the name must not exist',
+    )
     .action((name: string, tree: string, { ifVersion }: { readonly ifVersion?: string }, command: Command) =>
       run(command, async (names, context) => {
         const expectedVersion = ifVersion === undefined ? undefined : parseCount(ifVersion, 'version');
@@ -45,21 +57,25 @@ was the newest when that day ended, in UTC. cairn sync DIRECTORY --name docs sto
         show(context, await names.set(name, await treeOf(context, tree), options));
       }),
     );
-  addSharedOptions(trees.command('rm'))
-    .description(
-      'remove names with all their versions, or single versions; the server then deletes the data that nothing else needs',
-    )
-    .argument('<name...>', 'docs, or docs@3')
+  addClientCommand(trees, 'rm', {
+    summary: 'delete names, or single versions',
+    details: ['Data that nothing else references is then garbage-collected.'],
+    examples: ['cairn trees rm site@2', 'cairn trees rm site'],
+  })
+    .argument('<name...>', 'a name for all its versions (docs), or one version (docs@3)')
     .action((texts: string[], _flags: object, command: Command) =>
       run(command, async (names, { signal, fail }) => {
         for (const text of texts) await names.delete(text, { signal }).catch((error) => fail(error, { name: text }));
       }),
     );
-  addKeepOptions(addSharedOptions(trees.command('prune')))
-    .description(
-      'remove old versions that no --keep option keeps, and print them as ls does; the newest stays. The server then deletes the data that only they needed',
-    )
-    .argument('<name...>')
+  addKeepOptions(
+    addClientCommand(trees, 'prune', {
+      summary: 'delete old versions of named trees',
+      details: [pruneHelp],
+      examples: ['cairn trees prune site --keep-last 10 --keep-monthly 12 --dry-run'],
+    }),
+  )
+    .argument('<name...>', 'tree names')
     .action((texts: string[], flags: KeepFlags, command: Command) =>
       run(command, async (names, context) => {
         const rule = keepRuleOf(flags);

@@ -3,7 +3,7 @@
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { CairnError } from '../base/errors.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobOf, mayBeDigest } from './command/digest-argument.js';
 import { parseRange } from './command/range-argument.js';
 import { treeHelp } from './command/tree-argument.js';
@@ -14,19 +14,22 @@ interface VerifyFlags {
 }
 
 export function addVerifyCommand(program: Command): void {
-  addSharedOptions(program.command('verify'))
-    .description('hash a directory again and print in what it differs from a tree, or tell whether a file has a digest')
-    .argument('<tree|file>', `a tree: ${treeHelp}; or a file, or - for standard input`)
-    .argument('<directory|digest>', 'the directory to compare with the tree, or the digest that the file should have')
-    .option('--slice <start:length>', 'the file is a slice of this range: write the bytes that it proves')
+  addClientCommand(program, 'verify', {
+    summary: 'compare a directory with a tree, or a file with a digest',
+    details: [
+      'For a directory, hashes every file and prints "DIFFERENCE path" for each entry that differs. DIFFERENCE is missing, extra, type, content, mode or time, or a pair such as "content,mode". An extra directory is one line that ends in a slash.',
+      "Of the mode, only the owner's execute and write bits are compared. Times are compared if the tree records them and the content matches.",
+    ],
+    examples: [
+      'cairn verify site ./site',
+      'cairn verify hello.txt ea8f163d',
+      'cairn verify range.slice ea8f163d --slice 1:3',
+    ],
+  })
+    .argument('<tree|file>', `${treeHelp}; or a local file, or - for standard input`)
+    .argument('<directory|digest>', 'directory to compare with the tree, or expected digest of the file')
+    .option('--slice <start:length>', 'the file is a "cairn slice" of this range: verify it and output its bytes')
     .option('-o, --output <file>', 'with --slice, write to this file instead of standard output')
-    .addHelpText(
-      'after',
-      `
-In what a directory differs are lines "missing path", "extra path", "type path", "content path", "mode path", "time path", and
-"content,mode path" or "mode,time path". Of a mode only what trees keep is compared: whether the owner may execute and may write.
-Times are compared where the tree has them, of files with the right content. An extra directory is one line, ending in a slash.`,
-    )
     .action((what: string, against: string, flags: VerifyFlags, command: Command) =>
       runCommand(command, (context) => verify(context, what, against, flags)),
     );

@@ -4,14 +4,17 @@ import type { Command } from 'commander';
 import { formatTime } from '../base/clock.js';
 import { formatHash } from '../base/digest.js';
 import { absent } from './command/absent.js';
-import { addSharedOptions, type CommandContext, runCommand } from './command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
 import { blobsOf, digestHelp } from './command/digest-argument.js';
 
 export function addWhyCommand(program: Command): void {
-  addSharedOptions(program.command('why'))
-    .description(
-      'print for each blob what keeps it: a file, a named tree, a git-lfs object or other data, or that it was stored by itself',
-    )
+  addClientCommand(program, 'why', {
+    summary: 'show what protects a blob from garbage collection',
+    details: [
+      'Prints the file, named tree, git-lfs object or other item that references each blob, or that it is a standalone blob.',
+    ],
+    examples: ['cairn why ea8f163d'],
+  })
     .argument('<digest...>', digestHelp)
     .action((texts: string[], _flags: object, command: Command) =>
       runCommand(command, (context) => why(context, texts)),

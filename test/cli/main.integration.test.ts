@@ -69,7 +69,7 @@ describe('cairn', () => {
 
   it('starts each of its commands', async () => {
     const { stdout } = await runCairn(['--help'], { asInstalled: true });
-    const listed = stdout.slice(stdout.indexOf('Commands:'), stdout.indexOf('Exit codes:'));
+    const listed = stdout.slice(0, stdout.indexOf('Global options:'));
     const commands = listed.match(/^ {2}(?!help)[a-z]+/gm)!.map((name) => name.trim());
     expect(commands.length).toBeGreaterThan(15);
     for (const command of commands) {

@@ -9,9 +9,12 @@ export interface AccountFlags {
   readonly data?: string;
 }
 
-/** Adds the options that all of these commands take. */
+/** Adds the options that all account and token commands take. */
 export function addAccountOptions(command: Command): Command {
-  return addSharedOptions(command).option('--data <directory>', 'act on this directory while no server has it open');
+  return addSharedOptions(command).option(
+    '--data <directory>',
+    'work offline on the data directory of a stopped server',
+  );
 }
 
 export function runAccountCommand(

@@ -10,7 +10,7 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeepRule } from '../../base/keep-rule.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import type { NamedTree } from '../../names/tree/tree-name-rows.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { addKeepRule, type KeepFlags, keepRuleOf } from '../command/keep-options.js';
 import { loadServer } from '../command/load-server.js';
@@ -26,45 +26,51 @@ interface BackupFlags extends KeepFlags {
   readonly acceptRollback?: boolean;
 }
 
-/** Help text for where backups are. */
-export const placeHelp = 'a directory that has nothing else, or s3://BUCKET/FOLDER';
-export const atHelp = 'the number of a backup, or the last one of a day, as 2026-01-05 (default: the newest)';
+export const repositoryHelp = 'backup repository: a dedicated directory, or s3://BUCKET/PREFIX';
+export const atHelp = 'backup number, or a date such as 2026-01-05 for the last backup of that day (default: latest)';
 
 export function addBackupCommand(program: Command): void {
-  addKeepRule(addSharedOptions(program.command('backup')), 'backup')
-    .description(
-      'copy all that a running server has, as it is now; only what the last backup has not; prints it as --list does',
-    )
-    .argument('<place>', placeHelp, expandHome)
-    .option('--list', 'only print "number<tab>time<tab>bytes<tab>host" for every backup there, the newest first')
-    .option('--contents', 'only print "kind<tab>name" for everything in a backup')
-    .option('--at <which>', `with --contents: ${atHelp}`)
-    .option('--check', 'only read all backups there, and say what is damaged; the next backup repairs what it can')
-    .option('--accept-rollback', 'prune again, although the server has gone back behind one of the backups')
-    .action((place: string, flags: BackupFlags, command: Command) =>
-      runCommand(command, async (context) => {
-        const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
-        if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
-          throw new CairnError(
-            'invalid_argument',
-            'give one of --list, --contents and --check, and --at only with --contents',
-          );
-        }
-        const keepsAll = [keepLast, keepDaily, keepWeekly, keepMonthly].every((kept) => kept === undefined);
-        const rule = keepsAll ? undefined : keepRuleOf(flags);
-        if (check) await checkPlace(context, place);
-        else if (contents) await withPlace(place, false, (opened) => showContents(context, opened, at));
-        else if (list) {
-          await withPlace(place, false, async (opened) => {
-            for await (const each of opened.list()) show(context, each);
-          });
-        } else {
-          const isTrusted = rule === undefined || (await mayPrune(context));
-          const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
-          await backUpWithRoom(context, place, isCurrent ? rule : undefined);
-        }
-      }),
-    );
+  const backup = addClientCommand(program, 'backup', {
+    summary: 'take an incremental backup of a running server',
+    details: [
+      'Copies a snapshot of the server into the repository, skipping blobs that the repository has, and prints the new backup in the format of --list. With --keep options, it then prunes the backups that no rule keeps.',
+    ],
+    examples: [
+      'cairn backup /mnt/backup --keep-daily 7 --keep-weekly 4',
+      'cairn backup s3://backups/cairn --list',
+      'cairn backup /mnt/backup --check',
+    ],
+  })
+    .argument('<repository>', repositoryHelp, expandHome)
+    .option('--list', 'list the backups instead, newest first, as "number<tab>time<tab>bytes<tab>host"')
+    .option('--contents', 'list the items of a backup instead, as "kind<tab>name"')
+    .option('--at <backup>', `with --contents: ${atHelp}`)
+    .option('--check', 'read all backups instead and report damage; the next backup repairs what it can')
+    .option('--accept-rollback', 'resume pruning although the server was rolled back to before one of the backups');
+  addKeepRule(backup, 'backup').action((place: string, flags: BackupFlags, command: Command) =>
+    runCommand(command, async (context) => {
+      const { list, contents, check, at, keepLast, keepDaily, keepWeekly, keepMonthly } = flags;
+      if ([list, contents, check].filter(Boolean).length > 1 || (at !== undefined && !contents)) {
+        throw new CairnError(
+          'invalid_argument',
+          'give one of --list, --contents and --check, and --at only with --contents',
+        );
+      }
+      const keepsAll = [keepLast, keepDaily, keepWeekly, keepMonthly].every((kept) => kept === undefined);
+      const rule = keepsAll ? undefined : keepRuleOf(flags);
+      if (check) await checkPlace(context, place);
+      else if (contents) await withPlace(place, false, (opened) => showContents(context, opened, at));
+      else if (list) {
+        await withPlace(place, false, async (opened) => {
+          for await (const each of opened.list()) show(context, each);
+        });
+      } else {
+        const isTrusted = rule === undefined || (await mayPrune(context));
+        const isCurrent = isTrusted && (await isServerCurrent(context, place, flags.acceptRollback === true));
+        await backUpWithRoom(context, place, isCurrent ? rule : undefined);
+      }
+    }),
+  );
 }
 
 /** A backup of metadata that has gone back in time must not displace the backups that have the newer names. */

@@ -7,48 +7,65 @@ import type { ServerNode } from '../../client/services/cluster-client.js';
 import type { Member } from '../../client/services/member-client.js';
 import { encodeSettings, settingsKey } from '../../cluster/settings.js';
 import { textKey } from '../../meta/keys.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { digestHelp } from '../command/digest-argument.js';
 import { parseDuration } from '../command/duration.js';
+import { addCommand, type CommandHelp } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
 import { clusterStatus, okToStop } from '../status/cluster-status.js';
 import { formatBytes, parseCount } from '../terminal/format.js';
 
 export function addClusterCommand(program: Command): void {
-  const cluster = program
-    .command('cluster')
-    .description(
-      'the nodes: status, ok-to-stop, nodes, maintenance, drain, forget, replace, mend, accept-loss, replicas; their raft group: the others',
-    );
-  const add = (name: string, description: string) => addSharedOptions(cluster.command(name)).description(description);
-
-  add('status', 'say whether the cluster is well, and what to do if not').action((_: object, command: Command) =>
-    runCommand(command, clusterStatus),
-  );
-  add('ok-to-stop', 'exit with 0 if a node can be stopped now without a loss of quorum or of access to a blob')
-    .argument('[node]', 'its --node-id; by default the server that is asked')
+  const cluster = addCommand(program, 'cluster', {
+    summary: 'manage nodes, replicas and Raft membership',
+    details: ['To add a node, start it with "cairn serve --meta raft --join ADDRESS".'],
+    examples: ['cairn cluster status', 'cairn cluster drain node-3 on --wait'],
+  });
+  const add = (name: string, help: CommandHelp) => addClientCommand(cluster, name, help);
+  const nodeHelp = 'node ID, as set with --node-id';
+  add('status', {
+    summary: 'show the health of the cluster, with advice for each problem',
+    examples: ['cairn cluster status'],
+  }).action((_: object, command: Command) => runCommand(command, clusterStatus));
+  add('ok-to-stop', {
+    summary: 'check whether a node can be stopped safely',
+    details: ['Exits with 0 if stopping the node now would lose neither a quorum nor access to any blob.'],
+    examples: ['cairn cluster ok-to-stop node-2 --wait 10m'],
+  })
+    .argument('[node]', 'node ID (default: the node at --server)')
     .option('--wait <time>', 'keep checking for this long, such as 10m', parseDuration)
     .action((node: string | undefined, { wait = 0 }: { wait?: number }, command: Command) =>
       runCommand(command, (context) => okToStop(context, node, 1000 * wait)),
     );
-  add('nodes', 'print "node<tab>status<tab>address<tab>roles<tab>used<tab>capacity<tab>zone" for every node').action(
-    (_: object, command: Command) =>
-      runCommand(command, async (context) => {
-        for (const node of await (await context.client.cluster()).nodes({}, context.signal)) showNode(context, node);
-      }),
+  add('nodes', {
+    summary: 'list the nodes',
+    details: ['Prints "node<tab>status<tab>address<tab>roles<tab>used<tab>capacity<tab>zone" for each node.'],
+    examples: ['cairn cluster nodes'],
+  }).action((_: object, command: Command) =>
+    runCommand(command, async (context) => {
+      for (const node of await (await context.client.cluster()).nodes({}, context.signal)) showNode(context, node);
+    }),
   );
-  add('maintenance', 'have a node take nothing new, or take it again')
-    .argument('<node>', 'its --node-id')
-    .addArgument(new Argument('<state>', 'off ends maintenance, and a drain').choices(['on', 'off']))
+  add('maintenance', {
+    summary: 'turn maintenance mode of a node on or off',
+    details: ['A node in maintenance accepts no new blobs. It still serves reads and deletes.'],
+    examples: ['cairn cluster maintenance node-2 on'],
+  })
+    .argument('<node>', nodeHelp)
+    .addArgument(new Argument('<state>', '"off" also cancels a drain').choices(['on', 'off']))
     .action((node: string, state: 'on' | 'off', _: object, command: Command) =>
       runCommand(command, async (context) => {
         const cluster = await context.client.cluster();
         showNode(context, await cluster.order(node, state === 'on' ? 'maintenance' : 'online'));
       }),
     );
-  add('drain', 'move the blobs of a node to others, as far as no blob has fewer replicas then')
-    .argument('<node>', 'its --node-id')
-    .addArgument(new Argument('<state>', 'off cancels the drain, and maintenance').choices(['on', 'off']))
+  add('drain', {
+    summary: 'move all replicas off a node',
+    details: ['The drain waits if moving on would leave a blob with fewer replicas.'],
+    examples: ['cairn cluster drain node-3 on --wait'],
+  })
+    .argument('<node>', nodeHelp)
+    .addArgument(new Argument('<state>', '"off" cancels the drain and ends maintenance').choices(['on', 'off']))
     .option('--wait', 'wait until the node is empty; fail if the drain cannot finish')
     .action((node: string, state: 'on' | 'off', { wait = false }: { wait?: boolean }, command: Command) =>
       runCommand(command, async (context) => {
@@ -58,77 +75,122 @@ export function addClusterCommand(program: Command): void {
         if (state === 'on') await (await copies()).reportDrain(context, node, wait);
       }),
     );
-  add('forget', 'remove a stopped node from the cluster; it joins again if it is started')
-    .argument('<node>', 'its --node-id')
+  add('forget', {
+    summary: 'remove a stopped node from the node list',
+    details: ['Refused if the node may hold the last replica of a blob. The node rejoins if it is started again.'],
+    examples: ['cairn cluster forget node-3'],
+  })
+    .argument('<node>', nodeHelp)
     .action((node: string, _: object, command: Command) =>
       runCommand(command, async (context) => (await copies()).forgetNode(context, node)),
     );
-  add('replace', 'say that a node has lost its disk, or is gone for good: others take its place, and it can start anew')
-    .argument('<node>', 'its --node-id')
+  add('replace', {
+    summary: 'declare a node or its disk permanently lost',
+    details: [
+      'Removes the node from the Raft group. Other nodes take over its replicas, and it can rejoin with an empty disk.',
+    ],
+    examples: ['cairn cluster replace node-3'],
+  })
+    .argument('<node>', nodeHelp)
     .action((node: string, _: object, command: Command) =>
       runCommand(command, async (context) => (await copies()).replaceNode(context, node)),
     );
-  add('accept-loss', 'go on without blobs that only lost nodes had; says how much that is')
-    .option('--yes', 'yes, none of these nodes comes back')
+  cluster.commandsGroup('Replica commands:');
+  add('accept-loss', {
+    summary: 'give up the blobs that only lost nodes held',
+    details: [
+      'Lets partitions that have lost too many replicas accept writes again. Without --yes, only estimates the loss.',
+    ],
+    examples: ['cairn cluster accept-loss', 'cairn cluster accept-loss --yes'],
+  })
+    .option('--yes', 'confirm that none of the lost nodes will return')
     .action(({ yes = false }: { yes?: boolean }, command: Command) =>
       runCommand(command, async (context) => (await copies()).acceptLosses(context, yes)),
     );
-  add('mend', 'make missing and damaged copies of blobs again, on all nodes that should have them')
+  add('repair', {
+    summary: 'recreate missing and damaged replicas of blobs',
+    examples: ['cairn cluster repair ea8f163d'],
+  })
+    .alias('mend')
     .argument('<digest...>', digestHelp)
     .action((digests: string[], _: object, command: Command) =>
       runCommand(command, async (context) => (await copies()).mendBlobs(context, digests)),
     );
-  add(
-    'locate',
-    'print "digest<tab>node<tab>role<tab>present, missing or unreachable" for every node that should have a blob',
-  )
+  add('locate', {
+    summary: 'show which nodes hold the replicas of blobs',
+    details: [
+      'Prints "digest<tab>node<tab>role<tab>state" for each node that should hold a replica. The state is present, missing or unreachable.',
+    ],
+    examples: ['cairn cluster locate ea8f163d'],
+  })
     .argument('<digest...>', digestHelp)
     .action((digests: string[], _: object, command: Command) =>
       runCommand(command, async (context) => (await import('./cluster-locate.js')).locateBlobs(context, digests)),
     );
-  add('rebalance', 'show how far blobs are with moving to an even distribution; start also sets the rate')
-    .addArgument(
-      new Argument('[action]', 'blobs move without a start, too').choices(['status', 'start']).default('status'),
-    )
+  add('rebalance', {
+    summary: 'show the progress of rebalancing, or set its rate',
+    details: ['The cluster rebalances automatically; it does not need "start".'],
+    examples: ['cairn cluster rebalance', 'cairn cluster rebalance start --rate 50MiB'],
+  })
+    .addArgument(new Argument('[action]', 'what to do').choices(['status', 'start']).default('status'))
     .option(
       '--rate <size>',
-      'with start: bytes a second that all nodes together may move, such as 50MiB; repairs are not limited',
+      'with start: cluster-wide limit in bytes per second, such as 50MiB; repairs are not limited',
     )
     .action((action: 'status' | 'start', { rate }: { rate?: string }, command: Command) =>
       runCommand(command, async (context) => (await import('./cluster-rebalance.js')).rebalance(context, action, rate)),
     );
-  add('replicas', 'set how many nodes keep each blob; a lower count deletes the surplus replicas')
-    .argument('<count>', 'as far as there are so many nodes')
+  add('replicas', {
+    summary: 'set the replication factor',
+    details: ['Lowering it deletes the surplus replicas.'],
+    examples: ['cairn cluster replicas 3'],
+  })
+    .argument('<count>', 'replicas per blob; a cluster with fewer nodes keeps one per node')
     .action((text: string, _: object, command: Command) =>
       runCommand(command, async ({ client }) => {
         const value = encodeSettings({ replicas: parseCount(text, 'the count') });
         await (await client.metadata()).txn({ success: [{ kind: 'put', key: textKey(settingsKey), value }] });
       }),
     );
-  add('members', 'print "node<tab>address<tab>voter or learner" for every member').action(
-    (_: object, command: Command) =>
-      runCommand(command, async (context) => {
-        show(context, await (await context.client.members()).list(context.signal));
-      }),
+  cluster.commandsGroup('Raft membership commands:');
+  add('members', {
+    summary: 'list the members of the Raft group',
+    details: ['Prints "node<tab>address<tab>role" for each member. The role is voter or learner.'],
+    examples: ['cairn cluster members'],
+  }).action((_: object, command: Command) =>
+    runCommand(command, async (context) => {
+      show(context, await (await context.client.members()).list(context.signal));
+    }),
   );
-  add('leave', 'let a member go, for good; prints who is left')
-    .argument('<node>', 'its --node-id')
+  add('leave', {
+    summary: 'permanently remove a member from the Raft group',
+    details: ['Prints the remaining members.'],
+    examples: ['cairn cluster leave node-3'],
+  })
+    .argument('<node>', nodeHelp)
     .action((node: string, _: object, command: Command) =>
       runCommand(command, async (context) => {
         show(context, await (await context.client.members()).remove(node));
       }),
     );
-  add('transfer', 'have the server that is asked, which must lead, hand over to another member')
-    .argument('<node>', 'its --node-id')
+  add('transfer', {
+    summary: 'transfer Raft leadership to another member',
+    details: ['--server must be the current leader.'],
+    examples: ['cairn cluster transfer node-2 --server http://node-1:9000'],
+  })
+    .argument('<node>', 'node ID of the new leader')
     .action((node: string, _: object, command: Command) =>
       runCommand(command, async ({ client }) => (await client.members()).transferLeadership(node)),
     );
-  add(
-    'recover',
-    'after the loss of a majority: make a stopped node a group of its own; changes that only other members had are lost',
-  )
-    .requiredOption('--data <directory>', "the node's data directory")
-    .option('--yes', 'yes, the others are lost for good, and so is what only they had')
+  add('recover', {
+    summary: 'turn a stopped node into a single-member group after quorum loss',
+    details: [
+      "A last resort: changes that only the other members had are lost. Without --yes, only reports where the node's Raft log ends.",
+    ],
+    examples: ['cairn cluster recover --data /var/lib/cairn --yes'],
+  })
+    .requiredOption('--data <directory>', 'data directory of the stopped node')
+    .option('--yes', 'confirm that the other members are permanently lost')
     .action(({ data, yes = false }: { data: string; yes?: boolean }, command: Command) =>
       runCommand(command, (context) => recover(context, data, yes)),
     );

@@ -2,15 +2,17 @@
 
 import type { Command } from 'commander';
 import type { NameUsage } from '../../client/services/retention-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { formatBytes, formatPath } from '../terminal/format.js';
 
 export function addDuCommand(program: Command): void {
-  addSharedOptions(program.command('du'))
-    .description(
-      'print "all<tab>alone<tab>kind<tab>name" for every file, named tree, pin, numbered file, stream and git-lfs repository: the bytes that it reaches with all its versions, and those that nothing else reaches; the largest first, and a total',
-    )
-    .action((_flags: object, command: Command) => runCommand(command, du));
+  addClientCommand(program, 'du', {
+    summary: 'show the space used by each file, named tree and pin',
+    details: [
+      'Prints "total<tab>exclusive<tab>kind<tab>name" for each file, named tree, pin, block file, stream and git-lfs repository, largest first, and then a sum. "total" counts the bytes that all its versions reference; "exclusive" counts those that nothing else references.',
+    ],
+    examples: ['cairn du'],
+  }).action((_flags: object, command: Command) => runCommand(command, du));
 }
 
 async function du(context: CommandContext): Promise<void> {

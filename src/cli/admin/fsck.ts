@@ -5,8 +5,9 @@ import { systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { Finding } from '../../server/offline/fsck/finding.js';
+import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
-import { addBucketFlags, bucketConfigOf } from '../serve/bucket-flags.js';
+import { addBucketFlags, bucketConfigOf, offlineDataHelp } from '../serve/bucket-flags.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes } from '../terminal/format.js';
 import { standardOutput } from '../terminal/open-output.js';
@@ -21,15 +22,18 @@ interface FsckFlags {
 }
 
 export function addFsckCommand(program: Command): void {
-  const command = program
-    .command('fsck')
-    .description(
-      'read all that a stopped store has on its disk, or an object store, and say what is damaged; changes nothing',
+  const command = addCommand(program, 'fsck', {
+    summary: 'check a stopped store, or a bucket, for damage',
+    details: ['Reads and verifies all data. Changes nothing unless --repair or --cut-metadata is given.'],
+    examples: ['cairn fsck --data /var/lib/cairn', 'cairn fsck --data /var/lib/cairn --repair'],
+  })
+    .requiredOption('--data <directory>', offlineDataHelp)
+    .option('--repair', 'rebuild a damaged index or saved blob table, and quarantine damaged blobs')
+    .option(
+      '--cut-metadata',
+      'truncate the metadata at its first damaged change, dropping all later changes of names and accounts',
     )
-    .requiredOption('--data <directory>', 'where the blobs are kept; with --store, a directory that no server uses now')
-    .option('--repair', 'rebuild the index and the saved table if they are damaged; set damaged blobs aside')
-    .option('--cut-metadata', 'drop the first damaged change of names and accounts, and all later ones')
-    .option('--json', 'one JSON object a line instead of text')
+    .option('--json', 'print JSON lines instead of text')
     .action((_flags: object, fsck: Command) => runFsck(fsck.optsWithGlobals<FsckFlags>(), bucketConfigOf(fsck)));
   addBucketFlags(command);
 }

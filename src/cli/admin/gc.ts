@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import type { CollectedDeps } from '../../client/services/retention-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { formatBytes } from '../terminal/format.js';
 
 interface GcFlags {
@@ -11,17 +11,20 @@ interface GcFlags {
 }
 
 export function addGcCommand(program: Command): void {
-  addSharedOptions(program.command('gc'))
-    .description(
-      'delete now the chunks and named-tree data that nothing needs any more; the server does it by itself, slowly',
-    )
+  addClientCommand(program, 'gc', {
+    summary: 'garbage-collect unreferenced data of files and trees now',
+    details: [
+      'Deletes the collectable blobs that nothing references any more, such as the chunks of deleted files and the blobs of removed named trees. Standalone blobs stay. The server also does this in the background, more slowly.',
+    ],
+    examples: ['cairn gc'],
+  })
     .option(
       '--trust-metadata',
-      'also when the metadata was restored or replaced: deletes the data of all files and trees that it does not name',
+      'collect even though the metadata was restored or replaced; deletes the data of all files and trees that it does not list',
     )
     .option(
       '--evict-unclassified',
-      'let a cache evict what 0.2.0 stored under a SHA-256, also git-lfs objects not pushed since',
+      'allow a cache to evict blobs that version 0.2.0 stored under a SHA-256, including git-lfs objects not pushed since',
     )
     .action((flags: GcFlags, command: Command) => runCommand(command, (context) => gc(context, flags)));
 }

@@ -6,7 +6,8 @@ import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { everyKey, prefixRange } from '../../meta/keys.js';
 import type { KeyRange, KvStatus, KvStore, WatchBatch } from '../../meta/kv.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addCommand, type CommandHelp } from '../command/help.js';
 import { parseCount } from '../terminal/format.js';
 import { openText, readText } from '../terminal/read-lines.js';
 import { eventJson, itemJson, parseBytes, parseTxn, resultJson, showBytes } from './meta-text.js';
@@ -24,25 +25,26 @@ interface RangeFlags extends ReadFlags {
 }
 
 export function addMetaCommand(program: Command): void {
-  const meta = program
-    .command('meta')
-    .description(
-      'the metadata of a server, for admins: get, put, del, range, txn, watch, compact, status, export, import',
-    );
-  const add = (name: string, description: string) => addSharedOptions(meta.command(name)).description(description);
-  const addRead = (name: string, description: string) =>
-    add(name, description)
-      .option('--revision <number>', 'as it was right after this revision')
-      .option('--stale', 'what the server has at hand, which may be older than what others were answered');
-
-  addRead('get', 'write the value of a key')
-    .argument('<key>', 'text, or base64:… for other bytes')
+  const meta = addCommand(program, 'meta', {
+    summary: 'inspect and edit the metadata key-value store',
+    details: ['For administrators. Writes bypass all consistency checks of files, trees and pins.'],
+    examples: ['cairn meta status', 'cairn meta range cluster/ --keys-only'],
+  });
+  const keyHelp = 'text, or base64:DATA for binary keys';
+  const prefixHelp = 'only keys with this prefix';
+  const add = (name: string, help: CommandHelp) => addClientCommand(meta, name, help);
+  const addRead = (name: string, help: CommandHelp) =>
+    add(name, help)
+      .option('--revision <number>', 'read at this revision')
+      .option('--stale', "allow a stale read from the server's local state");
+  addRead('get', { summary: 'print the value of a key', examples: ['cairn meta get demo/owner'] })
+    .argument('<key>', keyHelp)
     .action((key: string, flags: ReadFlags, command: Command) =>
       run(command, (kv, context) => get(kv, context, key, flags)),
     );
-  add('put', 'set a key; prints the revision')
-    .argument('<key>')
-    .argument('[value]', 'text, or base64:…; without it, what standard input has')
+  add('put', { summary: 'set a key and print the new revision', examples: ['cairn meta put demo/owner ann'] })
+    .argument('<key>', keyHelp)
+    .argument('[value]', 'text, or base64:DATA (default: read standard input)')
     .action((key: string, value: string | undefined, _: object, command: Command) =>
       run(command, async (kv, { output }) => {
         const bytes = value === undefined ? await readAll(process.stdin) : parseBytes(value);
@@ -50,9 +52,13 @@ export function addMetaCommand(program: Command): void {
         output.line(`${revision}`);
       }),
     );
-  add('del', 'delete a key, unchecked: the data of a name that is deleted so is collected; prints how many were there')
-    .argument('<key>')
-    .option('--prefix', 'all keys that begin so')
+  add('del', {
+    summary: 'delete keys and print how many existed',
+    details: ['Nothing is checked: if the key belongs to a file, tree or pin, its data is garbage-collected.'],
+    examples: ['cairn meta del demo/owner'],
+  })
+    .argument('<key>', keyHelp)
+    .option('--prefix', 'delete all keys with this prefix')
     .action((key: string, { prefix = false }: { prefix?: boolean }, command: Command) =>
       run(command, async (kv, { output }) => {
         const range = prefix ? prefixRange(parseBytes(key)) : { start: parseBytes(key) };
@@ -60,40 +66,59 @@ export function addMetaCommand(program: Command): void {
         output.line(`${results[0]?.kind === 'delete' ? results[0].deleted : 0}`);
       }),
     );
-  addRead('range', 'print "key<tab>value" for every key, in order')
-    .argument('[prefix]', 'only keys that begin so')
-    .option('--limit <count>', 'at most so many')
-    .option('--keys-only', 'keys alone')
-    .option('--count', 'only how many there are')
+  addRead('range', {
+    summary: 'list keys and values in key order',
+    details: ['Prints "key<tab>value" for each key.'],
+    examples: ['cairn meta range cluster/ --limit 10'],
+  })
+    .argument('[prefix]', prefixHelp)
+    .option('--limit <count>', 'print at most this many keys')
+    .option('--keys-only', 'omit the values')
+    .option('--count', 'print only the number of keys')
     .action((prefix: string | undefined, flags: RangeFlags, command: Command) =>
       run(command, (kv, context) => range(kv, context, rangeOf(prefix), flags)),
     );
-  add('txn', 'do a transaction, given as JSON; prints its result')
-    .argument('[file]', 'where it is; - for standard input', '-')
+  add('txn', {
+    summary: 'run a transaction given as JSON and print its result',
+    details: ['The input has the form {"compares": [...], "success": [...], "failure": [...]}.'],
+    examples: ['cairn meta txn transaction.json'],
+  })
+    .argument('[file]', 'JSON file, or - for standard input', '-')
     .action((file: string, _: object, command: Command) =>
       run(command, async (kv, { output }) => {
         const { results, ...result } = await kv.txn(parseTxn(await readText(openText(file), limits.kvInputBytesMax)));
         output.line(JSON.stringify({ ...result, results: results.map(resultJson) }));
       }),
     );
-  add('watch', 'print every change as it happens: "revision put key<tab>value" or "revision delete key"')
-    .argument('[prefix]', 'only keys that begin so')
-    .option('--from <revision>', 'from this revision on, which may be past (default: the next)')
+  add('watch', {
+    summary: 'print changes as they happen',
+    details: ['Prints "revision put key<tab>value" or "revision delete key" for each change.'],
+    examples: ['cairn meta watch cluster/'],
+  })
+    .argument('[prefix]', prefixHelp)
+    .option('--from <revision>', 'start at this revision, which may be in the past (default: the next)')
     .action((prefix: string | undefined, { from }: { from?: string }, command: Command) =>
       run(command, (kv, context) => watch(kv, context, rangeOf(prefix), from)),
     );
-  add('compact', 'forget what was overwritten or deleted up to a revision')
-    .argument('<revision>')
+  add('compact', { summary: 'discard the history up to a revision', examples: ['cairn meta compact 1000'] })
+    .argument('<revision>', 'values overwritten or deleted up to this revision are discarded')
     .action((revision: string, _: object, command: Command) =>
       run(command, (kv) => kv.compact(parseCount(revision, 'the revision'))),
     );
-  add('status', 'print who leads, and how far the nodes are').action((_: object, command: Command) =>
+  add('status', {
+    summary: 'show the leader and the replication progress of each member',
+    examples: ['cairn meta status'],
+  }).action((_: object, command: Command) =>
     run(command, async (kv, { output, json }) => {
       const status = await kv.status();
       for (const line of json ? [JSON.stringify(statusJson(status))] : statusLines(status)) output.line(line);
     }),
   );
-  add('export', 'write all keys and values, as JSON lines, to standard output').action((_: object, command: Command) =>
+  add('export', {
+    summary: 'write the metadata to standard output as JSON lines',
+    details: ["Accounts and a bucket's blob index are not exported."],
+    examples: ['cairn meta export > metadata.jsonl'],
+  }).action((_: object, command: Command) =>
     run(command, async (kv, { output }) => {
       for await (const line of exportLines(kv)) {
         output.line(line);
@@ -101,11 +126,14 @@ export function addMetaCommand(program: Command): void {
       }
     }),
   );
-  add(
-    'import',
-    'replace the metadata by an export, while no client uses it: deletes every file, tree name and pin that the export lacks',
-  )
-    .argument('<file>')
+  add('import', {
+    summary: 'replace the metadata with an export',
+    details: [
+      'Deletes every file, tree name and pin that the export lacks. Run it only while no client uses the server.',
+    ],
+    examples: ['cairn meta import metadata.jsonl'],
+  })
+    .argument('<file>', 'output of "cairn meta export"')
     .action((file: string, _: object, command: Command) =>
       run(command, async (kv, { signal, output, json }) => {
         const { put, deleted } = await importFile(kv, file, signal);

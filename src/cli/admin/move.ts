@@ -9,7 +9,7 @@ import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
 import { connect } from '../../client/connect.js';
 import type { ServerNode } from '../../client/services/cluster-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { connection } from '../command/connection.js';
 import { viewOf } from '../server-view.js';
 import { count, formatBytes } from '../terminal/format.js';
@@ -23,14 +23,17 @@ interface MoveFlags {
 }
 
 export function addMoveCommand(program: Command): void {
-  addSharedOptions(program.command('move'))
-    .description(
-      'take all blobs and names to another server, such as one before an object store, while this one goes on; can be repeated',
-    )
-    .argument('<server>', 'address of the other server')
-    .option('--replace', 'drop the names that the other server has of its own')
-    .option('--without-accounts', 'do not fail for accounts that the other server lacks: it keeps its own')
-    .option('--to-token <token>', 'present this token to the other server')
+  addClientCommand(program, 'move', {
+    summary: 'migrate all blobs and names to another server',
+    details: [
+      'The source keeps serving during the bulk copy. It is then put into maintenance mode for a final pass, and stays in it. The destination may use another backend, such as a bucket. An interrupted move can be run again.',
+    ],
+    examples: ['cairn move http://new:9000 --server http://old:9000'],
+  })
+    .argument('<destination>', 'URL of the destination server')
+    .option('--replace', 'delete names that exist only on the destination')
+    .option('--without-accounts', 'do not fail if the destination lacks accounts of the source; it keeps its own')
+    .option('--to-token <token>', 'authenticate to the destination with this token')
     .action((server: string, flags: MoveFlags, command: Command) =>
       runCommand(command, (context) => move(context, server, flags)),
     );

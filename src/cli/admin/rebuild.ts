@@ -4,8 +4,9 @@ import type { Command } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RebuiltBucket } from '../../server/offline/rebuild.js';
+import { addCommand } from '../command/help.js';
 import { loadServer } from '../command/load-server.js';
-import { addBucketFlags, bucketConfigOf } from '../serve/bucket-flags.js';
+import { addBucketFlags, bucketConfigOf, offlineDataHelp } from '../serve/bucket-flags.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes } from '../terminal/format.js';
 import { print } from '../terminal/print.js';
@@ -18,15 +19,20 @@ interface RebuildFlags {
 }
 
 export function addRebuildCommand(program: Command): void {
-  const command = program
-    .command('rebuild')
-    .description(
-      'rebuild the index of a stopped store from its log. With --store, rebuild it from the bucket while its servers run: ' +
-        'removes the blobs whose objects are gone, and takes the bucket away from any other metadata',
-    )
-    .requiredOption('--data <directory>', 'where the blobs are kept; with --store, a directory that no server uses now')
-    .option('--purge', 'with --store, also rewrite the objects that still hold bytes of deleted blobs')
-    .option('--json', 'one JSON object instead of text')
+  const command = addCommand(program, 'rebuild', {
+    summary: 'rebuild the blob index from the log or from a bucket',
+    details: [
+      'Without --store, rebuilds the index of a stopped store from its log.',
+      "With --store, rebuilds the blob index from the bucket's contents; its servers may keep running. Blobs whose objects are gone are removed, and any other metadata store loses its claim to the bucket.",
+    ],
+    examples: [
+      'cairn rebuild --data /var/lib/cairn',
+      'cairn rebuild --data /tmp/rebuild --store s3://blobs/cairn --meta etcd',
+    ],
+  })
+    .requiredOption('--data <directory>', offlineDataHelp)
+    .option('--purge', 'with --store, also rewrite the objects that still contain bytes of deleted blobs')
+    .option('--json', 'print JSON instead of text')
     .action((_flags: object, rebuild: Command) => {
       // First, since that also reads what a configuration file says.
       const config = bucketConfigOf(rebuild);

@@ -9,12 +9,12 @@ import type { BackupSnapshot } from '../../backup/snapshot.js';
 import { type BlobHash, type Digest, formatHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { KeyRecord } from '../../base/key-record-store.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { expandHome } from '../command/expand-home.js';
 import { loadServer } from '../command/load-server.js';
 import { viewOf } from '../server-view.js';
 import { formatPath } from '../terminal/format.js';
-import { atHelp, placeHelp, withPlace } from './backup.js';
+import { atHelp, repositoryHelp, withPlace } from './backup.js';
 
 interface RestoreFlags {
   readonly data?: string;
@@ -23,21 +23,21 @@ interface RestoreFlags {
 }
 
 export function addRestoreCommand(program: Command): void {
-  addSharedOptions(program.command('restore'))
-    .description(
-      'bring back what a backup has: everything, into an empty data directory or an empty server; or single items',
-    )
-    .argument('<place>', placeHelp, expandHome)
+  addClientCommand(program, 'restore', {
+    summary: 'restore a backup, or single items from it',
+    details: [
+      'Without names, restores everything into an empty running server, or with --data into an empty data directory. With names, restores those items into a running server.',
+    ],
+    examples: ['cairn restore /mnt/backup --data /var/lib/cairn', 'cairn restore /mnt/backup docs@3 --at 2026-01-05'],
+  })
+    .argument('<repository>', repositoryHelp, expandHome)
     .argument(
       '[name...]',
-      'what the running server gets: a tree or a file, also as docs@3; a digest; or KIND:NAME as `backup --contents` lists it, as in pin:release',
+      'a tree or file (docs, docs@3), a digest, or KIND:NAME as listed by "backup --contents" (pin:release)',
     )
-    .option(
-      '--data <directory>',
-      'make this the data directory of a server that is to start; without it, one that runs gets all',
-    )
-    .option('--at <which>', atHelp)
-    .option('--without-accounts', 'do not fail for accounts that a running server lacks: it keeps its own')
+    .option('--data <directory>', 'restore into this data directory instead of a running server')
+    .option('--at <backup>', atHelp)
+    .option('--without-accounts', 'do not fail if the running server lacks accounts of the backup; it keeps its own')
     .action((place: string, names: string[], { data, at, withoutAccounts }: RestoreFlags, command: Command) =>
       runCommand(command, async (context) => {
         if (data !== undefined && names.length > 0) {

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import { formatHash } from '../../base/digest.js';
 import type { DamagedBlob, ScrubClient, ScrubState } from '../../client/services/scrub-client.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count } from '../terminal/format.js';
 
@@ -13,11 +13,12 @@ interface ScrubFlags {
 }
 
 export function addScrubCommand(program: Command): void {
-  addSharedOptions(program.command('scrub'))
-    .description(
-      'say since when all blobs of one server have been checked, and which are damaged; the server reads old ones by itself',
-    )
-    .option('--now', 'have all blobs read and checked now, as fast as the disk can')
+  addClientCommand(program, 'scrub', {
+    summary: 'show scrub progress and damaged blobs, or scrub now',
+    details: ['Each server scrubs its blobs in the background. This command reports on one server.'],
+    examples: ['cairn scrub', 'cairn scrub --now'],
+  })
+    .option('--now', 'read and verify all blobs now, at full disk speed')
     .action((flags: ScrubFlags, command: Command) => runCommand(command, (context) => scrub(context, flags)));
 }
 

@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { formatTime } from '../../base/clock.js';
 import type { OperationName, TokenInfo } from '../../client/services/account-client.js';
 import { parseDuration } from '../command/duration.js';
+import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
 
@@ -20,17 +21,27 @@ interface CreateFlags extends TokenFlags {
 const operationNames: readonly OperationName[] = ['read', 'write', 'delete', 'admin', 'node'];
 
 export function addTokenCommand(program: Command): void {
-  const token = program.command('token').description('tokens that last: create, list, revoke; rotate-key');
-  const add = (name: string) =>
-    addAccountOptions(token.command(name)).option(
+  const token = addCommand(program, 'token', {
+    summary: 'manage long-lived API tokens',
+    examples: ['cairn token create --label ci --allow read,write'],
+  });
+  const add = (name: string, help: CommandHelp) =>
+    addAccountOptions(addCommand(token, name, help)).option(
       '--account <name>',
-      'whose; for admins, and with --data (default: your own)',
+      'account that owns the tokens; for admins and with --data (default: your own)',
     );
-  add('create')
-    .description('make a token and print it, this once')
-    .option('--label <text>', 'for people')
-    .option('--allow <operations>', 'only these, with commas: read, write, delete, admin, node', parseOperations)
-    .option('--expires <time>', 'after so long: 90d, 12h, 30m, 60s (default: when it is revoked)', parseDuration)
+  add('create', {
+    summary: 'create a token and print it',
+    details: ['The token is shown only once.'],
+    examples: ['cairn token create --label ci --allow read,write --expires 90d'],
+  })
+    .option('--label <text>', 'description shown by "token list"')
+    .option(
+      '--allow <operations>',
+      'restrict the token to a comma-separated list of: read, write, delete, admin, node',
+      parseOperations,
+    )
+    .option('--expires <time>', 'lifetime, such as 90d, 12h, 30m or 60s (default: until revoked)', parseDuration)
     .action((flags: CreateFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json, note }) => {
         const { account, label, allow, expires } = flags;
@@ -46,17 +57,21 @@ export function addTokenCommand(program: Command): void {
         }
       }),
     );
-  add('list')
-    .description('print "id operations end label" for every token of an account; --json adds the parent of each')
-    .action((flags: TokenFlags, command: Command) =>
-      runAccountCommand(command, async (admin, { output, json }) => {
-        for await (const each of admin.tokens(flags.account))
-          output.line(json ? JSON.stringify(tokenJson(each)) : line(each));
-      }),
-    );
-  add('revoke')
-    .description('revoke tokens, and those that were created with them')
-    .argument('<id...>', 'as "token list" prints them')
+  add('list', {
+    summary: 'list the tokens of an account',
+    details: ['Prints "id operations expiry label" for each token. --json adds the parent token.'],
+    examples: ['cairn token list --account ci'],
+  }).action((flags: TokenFlags, command: Command) =>
+    runAccountCommand(command, async (admin, { output, json }) => {
+      for await (const each of admin.tokens(flags.account))
+        output.line(json ? JSON.stringify(tokenJson(each)) : line(each));
+    }),
+  );
+  add('revoke', {
+    summary: 'revoke tokens and the tokens created with them',
+    examples: ['cairn token revoke TOKEN_ID'],
+  })
+    .argument('<id...>', 'token IDs, as printed by "token list"')
     .action((ids: string[], flags: TokenFlags, command: Command) =>
       runAccountCommand(command, async (admin, { fail }) => {
         for (const id of ids) await admin.revokeToken(flags.account, id).catch((error: unknown) => fail(error, { id }));
@@ -66,9 +81,14 @@ export function addTokenCommand(program: Command): void {
 }
 
 function addRotateKey(token: Command): void {
-  addAccountOptions(token.command('rotate-key'))
-    .description('sign with a new key; ends all logins and tokens, unless there is an overlap')
-    .option('--overlap <time>', 'what was signed before stays good for so long: 7d, 12h, 30m, 60s', parseDuration)
+  addAccountOptions(
+    addCommand(token, 'rotate-key', {
+      summary: 'rotate the token signing key',
+      details: ['Invalidates all logins and tokens, immediately or after --overlap.'],
+      examples: ['cairn token rotate-key --overlap 7d'],
+    }),
+  )
+    .option('--overlap <time>', 'keep accepting the old key for this long, such as 7d or 12h', parseDuration)
     .action(({ overlap = 0 }: { overlap?: number }, command: Command) =>
       runAccountCommand(command, (admin) => admin.rotateKey(overlap)),
     );

@@ -5,6 +5,7 @@ import { formatTime } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import type { AccountInfo, RoleName } from '../../client/services/account-client.js';
 import type { ConnectionFlags } from '../command/connection.js';
+import { addCommand, type CommandHelp } from '../command/help.js';
 import { formatPath } from '../terminal/format.js';
 import { readNewPassword, readOwnPassword } from '../terminal/secret-input.js';
 import { type AccountFlags, addAccountOptions, runAccountCommand } from './account-admin.js';
@@ -18,13 +19,20 @@ interface AddFlags extends AccountFlags {
 const roleNames: readonly RoleName[] = ['reader', 'writer', 'admin', 'node'];
 
 export function addUserCommand(program: Command): void {
-  const user = program.command('user').description('accounts: add, list, role, remove, passwd');
-  addAccountOptions(user.command('add'))
-    .description('make an account; the first has to be an admin')
-    .argument('<name>', 'lower-case letters, digits and . _ @ -')
-    .addOption(new Option('--role <role>', 'what it is for').choices(roleNames).default('reader'))
-    .option('--email <address>', 'for people')
-    .option('--no-password', 'for tokens and client certificates alone')
+  const user = addCommand(program, 'user', {
+    summary: 'manage accounts',
+    examples: ['cairn user add ann --role admin'],
+  });
+  const add = (name: string, help: CommandHelp) => addAccountOptions(addCommand(user, name, help));
+  add('add', {
+    summary: 'create an account',
+    details: ['Prompts for the password, or reads it from standard input. The first account must be an admin.'],
+    examples: ['cairn user add ann --role admin', 'cairn user add ci --role writer --no-password'],
+  })
+    .argument('<name>', 'account name: lower-case letters, digits and . _ @ -')
+    .addOption(new Option('--role <role>', 'role of the account').choices(roleNames).default('reader'))
+    .option('--email <address>', 'contact address')
+    .option('--no-password', 'set no password; the account uses only tokens and client certificates')
     .action((name: string, flags: AddFlags, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
         const password = flags.password ? await readNewPassword(name) : undefined;
@@ -32,34 +40,41 @@ export function addUserCommand(program: Command): void {
         output.line(line(await admin.addAccount({ name, roles: [role], password, email }), json));
       }),
     );
-  addAccountOptions(user.command('list'))
-    .description('print "name roles made email" for every account')
-    .action((_flags: object, command: Command) =>
-      runAccountCommand(command, async (admin, { output, json }) => {
-        for await (const account of admin.accounts()) {
-          output.line(line(account, json));
-          await output.room();
-        }
-      }),
-    );
-  addAccountOptions(user.command('role'))
-    .description('change what an account is for, at once; its password, logins and tokens stay')
-    .argument('<name>')
-    .addArgument(new Argument('<role>').choices(roleNames))
+  add('list', {
+    summary: 'list the accounts',
+    details: ['Prints "name roles created email" for each account.'],
+    examples: ['cairn user list'],
+  }).action((_flags: object, command: Command) =>
+    runAccountCommand(command, async (admin, { output, json }) => {
+      for await (const account of admin.accounts()) {
+        output.line(line(account, json));
+        await output.room();
+      }
+    }),
+  );
+  add('role', {
+    summary: 'change the role of an account',
+    details: ['Takes effect immediately. The password, logins and tokens stay valid.'],
+    examples: ['cairn user role ann writer'],
+  })
+    .argument('<name>', 'account name')
+    .addArgument(new Argument('<role>', 'new role').choices(roleNames))
     .action((name: string, role: RoleName, _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { output, json }) => {
         output.line(line(await admin.setRoles(name, [role]), json));
       }),
     );
-  addAccountOptions(user.command('remove'))
-    .description('remove an account with its logins and tokens')
-    .argument('<name>')
+  add('remove', { summary: 'delete an account with its logins and tokens', examples: ['cairn user remove ann'] })
+    .argument('<name>', 'account name')
     .action((name: string, _flags: object, command: Command) =>
       runAccountCommand(command, (admin) => admin.removeAccount(name)),
     );
-  addAccountOptions(user.command('passwd'))
-    .description('set a password and end the logins made with the old one; without a name, your own')
-    .argument('[name]')
+  add('passwd', {
+    summary: 'change a password',
+    details: ['Ends the logins that were made with the old password.'],
+    examples: ['cairn user passwd', 'cairn user passwd ann --data /var/lib/cairn'],
+  })
+    .argument('[name]', 'account name (default: your own)')
     .action((name: string | undefined, _flags: object, command: Command) =>
       runAccountCommand(command, async (admin, { client }) => {
         const { user, data, cert } = command.optsWithGlobals<AccountFlags & ConnectionFlags>();

@@ -9,7 +9,7 @@ import { formatHash, hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { treeSource } from '../../client/blobs/tree-source.js';
 import { type NodeSource, TreeReader } from '../../format/tree/tree-reader.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { treeHelp, treeOf } from '../command/tree-argument.js';
 import { addExcludeOptions } from '../sync/sync-excludes.js';
 import { count, formatBytes } from '../terminal/format.js';
@@ -17,31 +17,26 @@ import { type CheckoutSum, checkoutInto } from './checkout-directory.js';
 import type { CheckoutFlags } from './checkout-guard.js';
 
 export function addCheckoutCommand(program: Command): void {
-  addExcludeOptions(addSharedOptions(program.command('checkout')), 'neither write nor remove')
-    .description('make a directory what a tree says; writes only what differs, and may be interrupted and repeated')
+  const command = addClientCommand(program, 'checkout', {
+    summary: 'download a tree into a directory',
+    details: [
+      'Compares existing files by size and hash, and writes only those that differ. An interrupted checkout can be run again. File times are restored if the tree has them; see "cairn sync --times".',
+      'Replaces entries that an earlier checkout wrote or that the last sync of the directory stored. Any other conflicting entry, such as a locally edited file, is reported and left in place unless --force is given, and the exit code is 1.',
+      "Entries that are not in the tree stay unless --delete is given. --delete also removes an entry whose type differs from the tree's, such as a directory in place of a file. Entries excluded by this user's last sync of the directory are neither deleted nor replaced.",
+      'Never writes or deletes outside the directory, and does not follow symbolic links inside it.',
+    ],
+    examples: ['cairn checkout site ./site', 'cairn checkout site@3 ./site --delete --dry-run'],
+  })
     .argument('<tree>', treeHelp)
-    .argument('<directory>', 'made when it is not there')
-    .option('--delete', 'also remove what the tree does not have, whoever put it there, unless it is excluded')
-    .option(
-      '--delete-excluded',
-      'let --delete and --force also remove what the last sync of the directory has excluded',
-    )
-    .option('--force', 'also replace what somebody else has put there or edited')
-    .option('--dry-run', 'print what would be written, replaced, removed or given its mode or time, and change nothing')
-    .addHelpText(
-      'after',
-      `
-Existing files are compared by size and hash; what is the same is not touched. What an earlier checkout has written there,
-or the last sync of the directory has stored, is replaced. Everything else that is in the way, such as a file that somebody has
-edited, stays without --force: it is named, and the exit code is 1. What the tree does not have stays, unless --delete is given.
-With --delete that is also what is of another kind than the tree's entry of the same name, such as a directory in the place of
-a file. What the last sync of the directory by this user has excluded is neither removed nor replaced.
-Nothing outside the directory is ever written or removed; symbolic links inside it are not followed.
-Files get the times of a tree that has them; see cairn sync --times.`,
-    )
-    .action((tree: string, directory: string, flags: CheckoutFlags, command: Command) =>
+    .argument('<directory>', 'target directory; created if missing')
+    .option('--delete', 'delete entries that are not in the tree, including local ones, unless excluded')
+    .option('--delete-excluded', 'allow --delete and --force to remove entries that the last sync excluded')
+    .option('--force', 'overwrite entries that were created or edited locally')
+    .option('--dry-run', 'print the changes without making them');
+  addExcludeOptions(command, 'neither write nor delete').action(
+    (tree: string, directory: string, flags: CheckoutFlags, command: Command) =>
       runCommand(command, (context) => checkout(context, tree, directory, flags)),
-    );
+  );
 }
 
 async function checkout(context: CommandContext, text: string, directory: string, flags: CheckoutFlags): Promise<void> {

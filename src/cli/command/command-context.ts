@@ -1,7 +1,7 @@
 // What every command that talks to a server runs in: the client, a signal that is aborted by Ctrl-C, SIGTERM and
 // a closed output, the output for its lines, and the one place where errors become a message and an exit code.
 
-import type { Command } from 'commander';
+import type { Command, CommandOptions } from 'commander';
 import { type Clock, systemClock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import type { CairnClient } from '../../client/cairn-client.js';
@@ -13,6 +13,7 @@ import { isReaderGone, Output } from '../terminal/output.js';
 import { type Progress, startProgress } from '../terminal/progress.js';
 import { unwritable } from '../terminal/unwritable.js';
 import { addConnectionOptions, type Connection, type ConnectionFlags, connection } from './connection.js';
+import { addCommand, type CommandHelp, globalOptionsHeading } from './help.js';
 
 export interface CommandContext {
   readonly client: CairnClient;
@@ -38,9 +39,14 @@ interface SharedOptions extends ConnectionFlags {
   readonly json?: boolean;
 }
 
-/** Adds the options that all commands of a client take. */
+/** Adds the global options, which all client commands take. */
 export function addSharedOptions(command: Command): Command {
-  return addConnectionOptions(command).option('--json', 'one JSON object a line instead of text');
+  command.optionsGroup(globalOptionsHeading);
+  return addConnectionOptions(command).option('--json', 'print JSON lines instead of text').optionsGroup('Options:');
+}
+
+export function addClientCommand(parent: Command, name: string, help: CommandHelp, options?: CommandOptions): Command {
+  return addSharedOptions(addCommand(parent, name, help, options));
 }
 
 /** Runs a command to its end and ends the process with its exit code. */
@@ -53,7 +59,8 @@ export async function runCommand(
   const stopping = new AbortController();
   let exitCode: number = exitCodes.ok;
   let failed = false;
-  let credentialsAdvice: string | undefined;
+  let found: Connection | undefined;
+  let firstError: unknown;
   const onFailure = (name: string) => (error: Error) => {
     if (stopping.signal.aborted) return;
     if (isReaderGone(error)) return stop(exitCodes.outputClosed);
@@ -66,11 +73,14 @@ export async function runCommand(
     process.stderr.write(`${escapeControls(line)}\n`);
   };
   const report = (error: unknown, fields: object = {}) =>
-    writeError(json ? errorJson(error, fields) : `cairn: ${messageOf(error)}${adviceOn(error, credentialsAdvice)}`);
+    writeError(
+      json ? errorJson(error, fields) : `cairn: ${messageOf(error)}${adviceOn(error, found?.credentialsAdvice)}`,
+    );
   const fail = (error: unknown, fields?: object) => {
     report(error, fields);
     if (!failed && !stopping.signal.aborted) exitCode = exitCodeFor(error);
     failed = true;
+    firstError ??= error;
   };
   const stop = (code: number) => {
     if (stopping.signal.aborted) process.exit(code);
@@ -82,8 +92,7 @@ export async function runCommand(
   // If standard error cannot be written, the work is done all the same.
   process.stderr.on('error', () => {});
   try {
-    const found = await connectionOf(flags);
-    credentialsAdvice = found.credentialsAdvice;
+    found = await connectionOf(flags);
     const client = connect(found.urls, found.options);
     try {
       await work({
@@ -113,7 +122,15 @@ export async function runCommand(
   } catch (error) {
     if (!stopping.signal.aborted) fail(error);
   }
+  if (!json && found !== undefined && !stopping.signal.aborted && mayBeWrongCommand(firstError)) {
+    const { suggestCommands } = await import('./wrong-command.js');
+    for (const hint of await suggestCommands(command, firstError, found, stopping.signal)) writeError(`hint: ${hint}`);
+  }
   process.exit(exitCode);
+}
+
+function mayBeWrongCommand(error: unknown): error is CairnError {
+  return error instanceof CairnError && (error.code === 'invalid_argument' || error.code === 'not_found');
 }
 
 function messageOf(error: unknown): string {

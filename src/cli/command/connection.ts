@@ -29,18 +29,17 @@ export interface Connection {
 
 export const defaultServer = 'http://127.0.0.1:9000';
 
-/** Adds the options that all commands of a client take. */
 export function addConnectionOptions(command: Command): Command {
   return command
     .option(
       '--server <url>',
-      `address of the server (default: $CAIRN_SERVER or ${defaultServer}); of several, as in URL,URL, the next is asked where one does not answer`,
+      `server URL, or a comma-separated list for failover (default: $CAIRN_SERVER or ${defaultServer})`,
     )
-    .option('--token <token>', 'present this token (default: $CAIRN_TOKEN, or that of cairn login)')
-    .option('--user <name>', 'present this account; its password is asked for, or in $CAIRN_PASSWORD')
-    .option('--ca <file>', 'believe these authorities about an https server (default: $CAIRN_CA)')
-    .option('--cert <file>', 'present this certificate')
-    .option('--key <file>', 'its private key');
+    .option('--token <token>', 'authenticate with this token (default: $CAIRN_TOKEN, then the saved login)')
+    .option('--user <name>', 'log in as this account; prompts for the password unless $CAIRN_PASSWORD is set')
+    .option('--ca <file>', 'CA bundle for verifying the server (default: $CAIRN_CA)')
+    .option('--cert <file>', 'TLS client certificate')
+    .option('--key <file>', 'private key of the client certificate');
 }
 
 /**

@@ -1,21 +1,26 @@
-// The option of commands that store something: on how many nodes of a cluster it is to be.
+// The --min-replicas option of commands that write: how many replicas must be durable before the command succeeds.
 
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { parseCount } from '../terminal/format.js';
+import { addRenamedOption } from './help.js';
 
-export interface CopiesFlags {
-  readonly copies?: string;
+export interface ReplicasFlags {
+  readonly minReplicas?: string;
 }
 
-export function addCopiesOption(command: Command): Command {
-  return command.option('--copies <count>', 'go on only when all of it is durable on so many nodes of a cluster');
+export function addReplicasOption(command: Command): Command {
+  const help = 'wait until the data is durable on this many replicas (default: a majority)';
+  return addRenamedOption(command, new Option('--min-replicas <count>', help), '--copies <count>');
 }
 
-/** Undefined where the user leaves it to the cluster. Throws `invalid_argument` for more copies than there can be. */
-export function copiesOf({ copies }: CopiesFlags): number | undefined {
-  const wanted = copies === undefined ? undefined : parseCount(copies, '--copies');
+/** Undefined if the option is not given. Throws `invalid_argument` above the maximum replication factor. */
+export function minReplicasOf({ minReplicas }: ReplicasFlags): number | undefined {
+  const wanted = minReplicas === undefined ? undefined : parseCount(minReplicas, '--min-replicas');
   if (wanted === undefined || wanted <= limits.replicasCountMax) return wanted;
-  throw new CairnError('invalid_argument', `a blob has at most ${limits.replicasCountMax} copies, not ${copies}`);
+  throw new CairnError(
+    'invalid_argument',
+    `a blob has at most ${limits.replicasCountMax} replicas, not ${minReplicas}`,
+  );
 }

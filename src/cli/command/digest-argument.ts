@@ -10,7 +10,7 @@ import type { CommandContext } from './command-context.js';
 const digitsMin = limits.digestDigitsCountMin;
 
 /** Help text for such arguments. */
-export const digestHelp = `blake3:<hex> or <hex>; the first ${digitsMin} digits do where only one blob has them`;
+export const digestHelp = `digest as blake3:<hex> or <hex>, or a unique prefix of at least ${digitsMin} digits`;
 
 type Client = Pick<CommandContext, 'client' | 'signal'>;
 

@@ -12,17 +12,21 @@ export interface KeepFlags {
   readonly dryRun?: boolean;
 }
 
+export const pruneHelp =
+  'Deletes and prints the versions that no --keep option keeps. The latest version always stays. Data that only the deleted versions referenced is then garbage-collected.';
+
 export function addKeepOptions(command: Command): Command {
-  return addKeepRule(command, 'version').option('--dry-run', 'only say what would go');
+  return addKeepRule(command, 'version').option('--dry-run', 'print the versions without deleting them');
 }
 
-/** The options that say what is kept. `what` is what there are several of. */
-export function addKeepRule(command: Command, what: string): Command {
+/** Adds the --keep options. `noun` names what is pruned, in the singular. */
+export function addKeepRule(command: Command, noun: string): Command {
+  const periodic = (periods: string) => `keep the latest ${noun} of each of the last <number> ${periods} that have one`;
   return command
-    .option('--keep-last <number>', `keep so many of the newest ${what}s`)
-    .option('--keep-daily <number>', `keep the newest ${what} of each of the last so many days that have one, in UTC`)
-    .option('--keep-weekly <number>', 'the same for weeks, which begin on Monday')
-    .option('--keep-monthly <number>', 'the same for months');
+    .option('--keep-last <number>', `keep the latest <number> ${noun}s`)
+    .option('--keep-daily <number>', periodic('days (UTC)'))
+    .option('--keep-weekly <number>', periodic('weeks (Monday to Sunday)'))
+    .option('--keep-monthly <number>', periodic('months'));
 }
 
 /** Throws `invalid_argument` for what is no number, and if no option keeps anything. */

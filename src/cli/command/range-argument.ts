@@ -3,6 +3,8 @@
 import { CairnError } from '../../base/errors.js';
 import { parseCount } from '../terminal/format.js';
 
+export const rangeHelp = 'read only this byte range; without a length, read to the end';
+
 /** Without a length, the range goes to the end. */
 export interface GivenRange {
   readonly start: number;

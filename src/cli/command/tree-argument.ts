@@ -6,7 +6,7 @@ import type { CommandContext } from './command-context.js';
 import { blobOf } from './digest-argument.js';
 
 /** Help text for such arguments. */
-export const treeHelp = 'its digest, or the first 8 digits, or its name: docs, docs@3, docs@2026-01-05';
+export const treeHelp = 'tree name (docs, docs@3, docs@2026-01-05), digest or digest prefix';
 
 /** Throws `not_found` for a name that no tree has. A name is looked up once, so everything afterwards sees one tree. */
 export async function treeOf(context: CommandContext, text: string): Promise<BlobHash> {

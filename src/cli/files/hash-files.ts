@@ -140,8 +140,8 @@ async function check<File extends NamedFile>(file: File): Promise<Checked<File>>
 function refusal(name: string, stats: Stats): CairnError | undefined {
   if (stats.isFile()) return undefined;
   const reason = stats.isDirectory()
-    ? `is a directory; ${commandName()} sync stores directories`
-    : `is no regular file; give its bytes by ${commandName()} put -`;
+    ? `is a directory: use \`${commandName()} sync\` to store it`
+    : `is not a regular file: pipe its contents to \`${commandName()} put -\``;
   return new CairnError('failed_precondition', `${name} ${reason}`);
 }
 

@@ -1,4 +1,4 @@
-// The commands as `--help` knows them, for completion and the manual page.
+// The command hierarchy as a tree, for shell completion and the manual page.
 
 import type { Argument, Command, Help, Option } from 'commander';
 

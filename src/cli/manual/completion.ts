@@ -3,6 +3,7 @@
 // lead to a command, an option before the cursor takes a value, and everything else is a file.
 
 import { Argument, type Command, type Option } from 'commander';
+import { addCommand } from '../command/help.js';
 import { print } from '../terminal/print.js';
 import { allCommands, type CommandNode, choicesOf, commandTree } from './command-tree.js';
 
@@ -11,10 +12,15 @@ type Shell = keyof typeof scripts;
 
 /** `wholeProgram` returns the program with all commands. */
 export function addCompletionCommand(program: Command, wholeProgram: () => Promise<Command>): void {
-  program
-    .command('completion')
-    .description('print a script by which a shell completes commands; see docs/COMMANDS.md')
-    .addArgument(new Argument('<shell>').choices(Object.keys(scripts)))
+  addCommand(program, 'completion', {
+    summary: 'print a completion script for bash, zsh or fish',
+    details: ["Load the script from your shell's startup file."],
+    examples: [
+      'cairn completion bash > ~/.cairn.bash',
+      'cairn completion fish > ~/.config/fish/completions/cairn.fish',
+    ],
+  })
+    .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(scripts)))
     .action(async (shell: Shell) => print(scripts[shell](commandTree(await wholeProgram()))));
 }
 
@@ -150,7 +156,8 @@ function takesValue({ required }: Option): boolean {
 
 /** The words that can stand where no option does: subcommands, or the values that an argument may have. */
 function describedWords({ children, command }: CommandNode): (readonly [string, string])[] {
-  if (children.length > 0) return children.map(({ command: child }) => [child.name(), child.description()]);
+  if (children.length > 0)
+    return children.map(({ command: child }) => [child.name(), child.summary() || child.description()]);
   return command.registeredArguments.flatMap((argument) =>
     choicesOf(argument).map((choice) => [choice, argument.description] as const),
   );

@@ -1,34 +1,36 @@
-// cairn manual: prints the manual page, in the language of man(1). It has the `--help` of all commands on one page.
+// cairn manual: prints the help of all commands as one manual page, in roff.
 
 import { type Argument, type Command, Help, type Option } from 'commander';
 import { version } from '../../server/version.js';
+import { environmentHelp } from '../command/environment.js';
+import { addCommand, examplesOf } from '../command/help.js';
+import { exitCodesHelp } from '../terminal/exit-codes.js';
 import { print } from '../terminal/print.js';
 import { allCommands, type CommandNode, commandTree } from './command-tree.js';
 
-/** Formats the lines, as it does for `--help`. */
 const help = new Help();
 
 /** `wholeProgram` returns the program with all commands. */
 export function addManualCommand(program: Command, wholeProgram: () => Promise<Command>): void {
-  program
-    .command('manual')
-    .description('print the manual page: cairn manual | man -l -')
-    .action(async () => print(manualPage(commandTree(await wholeProgram()))));
+  addCommand(program, 'manual', { summary: 'print the manual page', examples: ['cairn manual | man -l -'] }).action(
+    async () => print(manualPage(commandTree(await wholeProgram()))),
+  );
 }
 
 function manualPage(tree: CommandNode): string {
   const { command, options } = tree;
   const shared = new Set(options.map(({ flags }) => flags));
-  // Commands that do something themselves, and do not only group others.
-  const commands = [...allCommands(tree)].filter(({ children }) => children.length === 0);
+  const leaves = [...allCommands(tree)].filter(
+    ({ command, children }) => children.length === 0 && command.name() !== 'help',
+  );
   const lines = [
     `.TH CAIRN 1 "" "cairn ${version}" "User Commands"`,
-    ...['.SH NAME', `cairn \\- ${inRoff(command.description())}`],
+    ...['.SH NAME', `cairn \\- ${inRoff(command.summary())}`],
     ...['.SH SYNOPSIS', `.B cairn`, inRoff(command.usage())],
     ...['.SH OPTIONS', 'Most commands take these.', ...options.flatMap(describedOption)],
     '.SH COMMANDS',
-    ...commands.flatMap((node) => section(node, shared)),
-    ...['.SH NOTES', ...verbatim(textBehindHelp(command))],
+    ...leaves.flatMap((node) => section(node, shared)),
+    ...['.SH NOTES', ...verbatim(`${environmentHelp}\n\n${exitCodesHelp}`)],
   ];
   return `${lines.join('\n')}\n`;
 }
@@ -36,10 +38,13 @@ function manualPage(tree: CommandNode): string {
 function section({ path, command, options }: CommandNode, shared: ReadonlySet<string>): string[] {
   return [
     `.SS ${inRoff(`${path} ${command.usage()}`)}`,
-    inRoff(command.description()),
+    ...command
+      .description()
+      .split('\n\n')
+      .flatMap((paragraph) => ['.PP', inRoff(paragraph)]),
     ...help.visibleArguments(command).flatMap(describedArgument),
     ...options.filter(({ flags }) => !shared.has(flags)).flatMap(describedOption),
-    ...verbatim(textBehindHelp(command)),
+    ...verbatim(['Examples:', ...examplesOf(command)].join('\n  ')),
   ];
 }
 
@@ -51,23 +56,11 @@ function describedArgument(argument: Argument): string[] {
   return ['.TP', `.I ${inRoff(help.argumentTerm(argument))}`, inRoff(help.argumentDescription(argument))];
 }
 
-/** What a command adds after its help. Only the printed help contains it. */
-function textBehindHelp(command: Command): string {
-  let printed = '';
-  command.configureOutput({
-    writeOut: (text) => {
-      printed += text;
-    },
-  });
-  command.outputHelp();
-  return printed.slice(command.helpInformation().length).trim();
-}
-
 function verbatim(text: string): string[] {
-  return text === '' ? [] : ['.PP', '.nf', ...text.split('\n').map(inRoff), '.fi'];
+  return ['.PP', '.nf', ...text.split('\n').map(inRoff), '.fi'];
 }
 
-/** Escapes text for man(1): nothing in it is taken for a command, and hyphens stay what people type. */
+/** Escapes text for roff, so that no line is taken for a request and hyphens stay ASCII. */
 function inRoff(text: string): string {
   return text
     .replaceAll('\\', '\\e')

@@ -1,12 +1,14 @@
-// What commands for a stopped store are told when its blobs are in an object store: the same as the servers before it.
+// Flags for offline commands (fsck, rebuild). To open a bucket they need the same flags as the servers that use it.
 
 import { Command } from 'commander';
 import type { ServerConfig } from '../../server/config/config.js';
 import { addServerFlags, configOf } from './server-flags.js';
 
-/** Lets the command take all flags of `cairn serve`. Its help shows `--store` alone. */
+export const offlineDataHelp = 'data directory; with --store, any directory that no server is using';
+
+/** Adds all flags of `cairn serve`. Help shows only `--store`. */
 export function addBucketFlags(command: Command): void {
-  command.option('--store <url>', 'the blobs are in this object store; say all other flags of a server, too');
+  command.option('--store <url>', 'URL of the bucket; also pass the other "cairn serve" flags of its servers');
   const known = new Set(command.options.map(({ long }) => long));
   const serve = new Command();
   addServerFlags(serve);

@@ -5,13 +5,23 @@ import { CairnError } from '../../base/errors.js';
 import { commandName } from '../../base/node/command-name.js';
 import type { ServerConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/server.js';
+import { addCommand } from '../command/help.js';
 import { keepProcessAlive } from '../command/keep-process-alive.js';
 import { loadServer } from '../command/load-server.js';
 import { exitCodeFor, exitCodes } from '../terminal/exit-codes.js';
 import { addServerFlags, configOf } from './server-flags.js';
 
 export function addServeCommand(program: Command): void {
-  const command = program.command('serve').description('run a server until SIGTERM or Ctrl-C');
+  const command = addCommand(program, 'serve', {
+    summary: 'run a server',
+    details: ['Runs until SIGTERM or Ctrl-C, then lets requests in flight finish. A second signal exits immediately.'],
+    examples: [
+      'cairn serve --data /var/lib/cairn',
+      'cairn serve --gateway all --max-size 100GiB',
+      'cairn serve --meta raft --node-id node-2 --peer-listen 127.0.0.1:9102 --join 127.0.0.1:9100',
+      'cairn serve --config /etc/cairn.toml',
+    ],
+  });
   addServerFlags(command);
   command.action(async (_flags: object, serve: Command) => {
     const release = keepProcessAlive();

@@ -18,6 +18,7 @@ import {
   parseZone,
 } from '../../server/config/parse-settings.js';
 import { parseDuration } from '../command/duration.js';
+import { addRenamedOption } from '../command/help.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { parseCount } from '../terminal/format.js';
 import { applyConfigFile, RepeatableOption } from './config-file.js';
@@ -41,6 +42,7 @@ interface ServeFlags
       | 'bucket'
     >,
     RaftFlags {
+  fastPath: boolean;
   allowRegistration?: NonNullable<ServerConfig['registrationRole']>;
   tlsCert?: string;
   tlsKey?: string;
@@ -87,120 +89,162 @@ export function addServerFlags(command: Command): void {
       ]),
     );
 
-  command.option('--config <file>', 'a file in TOML that says what these flags say; the flags win');
+  command.option('--config <file>', 'read these flags from a TOML file; the command line takes precedence');
   repeated(
     '--listen <address>',
-    '[face=]HOST:PORT, face grpc or http; repeatable (default: 127.0.0.1:9000)',
+    'listen on [protocol=]HOST:PORT, where protocol is grpc or http; repeatable (default: 127.0.0.1:9000, all protocols)',
     parseListenAddress,
   );
-  option('--data <directory>', `where blobs are kept (default: ${defaults.data})`, nonEmpty);
+  option('--data <directory>', `data directory (default: ${defaults.data})`, nonEmpty);
   option(
-    '--store <url>',
-    'keep blobs in an object store instead, as s3://BUCKET/FOLDER; servers with the same metadata share them',
-    nonEmpty,
+    '--gateway <names>',
+    'enable build-tool protocols: all, or a comma-separated list of bazel, http, turbo, nx, lfs',
+    parseGateways,
   );
+  command.option('--no-ui', 'disable the web UI');
+  option('--drain-seconds <count>', 'time allowed at shutdown for requests in flight (default: 10)', drainSeconds);
+  const levels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'];
+  choice('--log-level <level>', `minimum log level (default: ${defaults.logLevel}; warn on a terminal)`, levels);
   option(
-    '--cache-size <size>',
-    'with --store, what was read lately may take up on this disk (default: 10GiB, at most half of what is free)',
-    parseBytes,
+    '--slow-calls <time>',
+    'log requests slower than this, plus 1 s per MiB transferred (default: 10s)',
+    parseDuration,
   );
-  choice('--durability <level>', `what an answered write has reached (default: ${defaults.durability})`, [
+
+  command.optionsGroup('Storage options:');
+  choice('--durability <level>', `where a write must be before it is acknowledged (default: ${defaults.durability})`, [
     'disk',
     'memory',
   ]);
   option(
-    '--index-memory <size>',
-    'memory for where blobs are, 64 bytes each; beyond it the disk is asked (default: 1GiB)',
-    parseBytes,
-  );
-  option(
     '--max-size <size>',
-    'be a cache: let blobs go that were used least lately, beyond so much (default: all stay)',
+    'run as a cache: evict least recently used blobs above this size (default: no limit)',
     parseBytes,
   );
   option(
     '--keep <time>',
-    `with --max-size, how long blobs stay at least after a client was told of them (default: ${defaultKeep})`,
+    `with --max-size, do not evict a blob for this long after a client was informed that it exists (default: ${defaultKeep})`,
     parseDuration,
   );
   option(
-    '--gateway <names>',
-    'speak the protocols of build tools, too: bazel, http, turbo, nx, lfs, with commas between them, or all',
-    parseGateways,
+    '--store <url>',
+    'store blobs in an object store, as s3://BUCKET/PREFIX; servers with the same metadata share them',
+    nonEmpty,
+  );
+  option(
+    '--cache-size <size>',
+    'with --store, size of the local read cache (default: 10GiB, at most half of the free space)',
+    parseBytes,
+  );
+  option(
+    '--index-memory <size>',
+    'memory for the blob index, at 64 bytes per blob; beyond it, lookups go to disk (default: 1GiB)',
+    parseBytes,
   );
   option(
     '--chunking <kind>',
-    'how files are cut: fastcdc[:AVERAGE] or fixed[:SIZE] (default: fastcdc:512KiB)',
+    'how files are split into chunks: fastcdc[:AVERAGE] or fixed[:SIZE] (default: fastcdc:512KiB)',
     parseChunking,
   );
-  option('--advertise <ip:port>', 'where clients are sent for blobs (default: where they came in)', parseEndpoint);
-  option('--node-id <name>', `what this node is called (default: ${defaults.nodeId})`, parseNodeName);
-  choice('--meta <engine>', `where the metadata lives (default: ${defaults.meta})`, ['level', 'raft', 'etcd']);
-  choice('--role <role>', `what this node does in its cluster (default: ${defaults.role})`, ['master', 'data', 'both']);
+
+  command.optionsGroup('Security options:');
+  command.option('--tls-cert <file>', 'serve TLS with this certificate chain (PEM)');
+  command.option('--tls-key <file>', 'private key for --tls-cert');
+  command.option('--tls-client-ca <file>', 'require client certificates signed by a CA in this bundle');
+  command.option('--insecure', 'allow unauthenticated access on non-loopback addresses while there are no accounts');
+  command.addOption(
+    new Option('--allow-registration [role]', 'allow users to create their own accounts, with this role')
+      .choices(['reader', 'writer'])
+      .preset('reader'),
+  );
+  repeated(
+    '--cors-origin <origin>',
+    'allow cross-origin requests from this origin, or * for any; repeatable',
+    parseOrigin,
+  );
+  repeated(
+    '--allow-host <name>',
+    'also accept this Host header on loopback, as behind a reverse proxy; repeatable',
+    (text) => text,
+  );
+  choice(
+    '--transport-tokens <use>',
+    `whether the Upload and Download RPCs need a token from GetTransportDetails (default: ${defaults.transportTokens})`,
+    ['optional', 'required'],
+  );
+
+  command.optionsGroup('Cluster options:');
+  choice('--meta <engine>', `metadata store; "level" is a local LevelDB (default: ${defaults.meta})`, [
+    'level',
+    'raft',
+    'etcd',
+  ]);
+  option('--node-id <name>', `unique name of this node (default: ${defaults.nodeId})`, parseNodeName);
+  choice('--role <role>', `a master votes in Raft, a data node stores replicas (default: ${defaults.role})`, [
+    'master',
+    'data',
+    'both',
+  ]);
   option(
     '--zone <name>',
-    'what fails together with this node, such as its rack: copies lie in different zones',
+    'failure domain of this node, such as its rack; replicas are placed in different zones',
     parseZone,
   );
   option(
+    '--advertise <ip:port>',
+    'address given to clients for blob transfers (default: the address that they connected to)',
+    parseEndpoint,
+  );
+  option(
     '--peer-listen <address>',
-    'where the other nodes of a raft group come in (default: 127.0.0.1:9100)',
+    'listen on this address for other nodes (default: 127.0.0.1:9100)',
     parsePeerAddress,
   );
   command.option(
     '--peer-advertise <address>',
-    'where other members reach this node; may change at a restart (default: as in --peers, or where it listens)',
+    'address that other nodes connect to; may change at a restart (default: from --peers, then --peer-listen)',
   );
   option(
     '--peers <list>',
-    'NAME=HOST:PORT,… of the initial Raft members, this node included; later, where to look for members that have moved',
+    'initial Raft members as NAME=HOST:PORT,..., including this node; after bootstrap, used to find members that have moved',
     parseInitialMembers,
   );
-  repeated('--join <address>', 'join the raft group of the node at this address; repeatable', addressText);
-  command.option('--join-secret-file <file>', 'to join a group that has accounts: a copy of raft/SECRET of a member');
-  command.option('--peer-tls-cert <file>', "this node's certificate for other nodes, with OU=node, in PEM");
-  command.option('--peer-tls-key <file>', 'its private key');
-  command.option('--peer-tls-ca <file>', "the authority of all nodes' certificates");
-  repeated('--etcd <url>', `a member of the etcd cluster; repeatable (default: ${defaults.etcd[0]})`, (text) => text);
-  command.option('--etcd-prefix <text>', `what keys in etcd begin with (default: ${defaults.etcdPrefix})`);
-  repeated('--cors-origin <origin>', 'let pages of this origin call; * for all; repeatable', parseOrigin);
-  repeated('--allow-host <name>', 'answer to this Host on loopback too, as behind a proxy; repeatable', (text) => text);
-  command.option('--insecure', 'without accounts, serve addresses other than loopback to everybody who can reach them');
-  command.option('--tls-cert <file>', 'serve by TLS, with this certificate and those above it, in PEM');
-  command.option('--tls-key <file>', 'its private key');
-  command.option('--tls-client-ca <file>', 'let in only clients with a certificate of these authorities');
-  command.addOption(
-    new Option('--allow-registration [role]', 'let people make accounts for themselves (default role: reader)')
-      .choices(['reader', 'writer'])
-      .preset('reader'),
+  repeated('--join <address>', 'join the Raft group of the node at this peer address; repeatable', addressText);
+  command.option(
+    '--join-secret-file <file>',
+    "copy of a member's raft/SECRET; needed to join a group that has accounts",
   );
-  choice(
-    '--transport-tokens <use>',
-    `whether moving blobs takes a token of GetTransportDetails (default: ${defaults.transportTokens})`,
-    ['optional', 'required'],
-  );
-  option('--negotiate-concurrency <count>', 'look-ups at once for one question (default: CPUs)', positive);
-  option('--recommended-concurrency <count>', 'transfers clients are advised to run (default: CPUs)', positive);
+  command.option('--peer-tls-cert <file>', 'certificate for mutual TLS between nodes (PEM, with OU=node)');
+  command.option('--peer-tls-key <file>', 'private key for --peer-tls-cert');
+  command.option('--peer-tls-ca <file>', 'CA that signs the certificates of all nodes');
+  repeated('--etcd <url>', `etcd endpoint; repeatable (default: ${defaults.etcd[0]})`, (text) => text);
+  command.option('--etcd-prefix <text>', `prefix of all keys in etcd (default: ${defaults.etcdPrefix})`);
+
+  command.optionsGroup('Tuning options:');
   option(
     '--workers <count>',
-    'threads that take connections and move blobs; 0: the one thread does all (default: CPUs, 4 at most)',
+    'worker threads for connections and transfers; 0 uses only the main thread (default: CPU count, at most 4; 0 with one CPU or --store)',
     (text) => parseCount(text, 'the count'),
   );
-  command.option('--no-lane', 'serve uploads and downloads by the stock RPC handler, which is slower');
-  command.option('--no-ui', 'leave out the page for browsers at /');
-  choice('--http2 <kind>', 'who speaks HTTP/2: this program, or Node, which is slower (default: own)', ['own', 'node']);
-  option('--drain-seconds <count>', 'time for calls under way when stopping (default: 10)', drainSeconds);
-  const levels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'];
-  choice(
-    '--log-level <level>',
-    `what is logged, each level with those before it (default: ${defaults.logLevel}; warn on a terminal)`,
-    levels,
+  option(
+    '--negotiate-concurrency <count>',
+    'concurrent lookups per query for missing blobs (default: CPU count)',
+    positive,
   );
   option(
-    '--slow-calls <time>',
-    'log calls that take longer, beside a second for each MiB that they move (default: 10s)',
-    parseDuration,
+    '--recommended-concurrency <count>',
+    'concurrent transfers recommended to clients (default: CPU count)',
+    positive,
   );
+  addRenamedOption(
+    command,
+    new Option('--no-fast-path', 'disable the RPC fast path; the slower generic handler serves uploads and downloads'),
+    '--no-lane',
+  );
+  choice('--http2 <kind>', "HTTP/2 implementation: Cairn's own, or Node's, which is slower (default: own)", [
+    'own',
+    'node',
+  ]);
 }
 
 /** What the flags of `addServerFlags` and their file say. Ends the process if that makes no sense. */
@@ -219,6 +263,7 @@ export function configOf(command: Command): ServerConfig {
 
 function readFlags(flags: ServeFlags): ServerConfig {
   const {
+    fastPath,
     corsOrigin,
     allowHost,
     drainSeconds: seconds,
@@ -271,6 +316,7 @@ function readFlags(flags: ServeFlags): ServerConfig {
     // On a terminal, lines below say that the server listens, so the log only has to tell what goes wrong.
     ...(isatty(process.stderr.fd) && { logLevel: 'warn' }),
     ...settings,
+    lane: fastPath,
     raft,
     ...(allowRegistration && { registrationRole: allowRegistration }),
     ...(tlsCert && tlsKey && { tls: { cert: tlsCert, key: tlsKey, clientCa: tlsClientCa } }),

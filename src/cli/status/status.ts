@@ -6,7 +6,7 @@ import { failedToConnect } from '../../base/failed-to-connect.js';
 import type { Condition } from '../../base/health.js';
 import { commandName } from '../../base/node/command-name.js';
 import { addressOf } from '../../client/transport/address.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
 import { defaultServer } from '../command/connection.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { count, formatBytes, formatPath } from '../terminal/format.js';
@@ -14,9 +14,11 @@ import { conditionLines, problemsOf } from './problems.js';
 import { readServerState, type ServerState } from './server-state.js';
 
 export function addStatusCommand(program: Command): void {
-  addSharedOptions(program.command('status'))
-    .description('say whether all is well with the server and its cluster, and what to do if not')
-    .action((_flags: object, command: Command) => runCommand(command, status));
+  addClientCommand(program, 'status', {
+    summary: 'show the health of a server, with advice for each problem',
+    details: ['Also reports problems of its cluster. Exits with 1 if there is any problem.'],
+    examples: ['cairn status', 'cairn status --server https://cairn.example.com --json'],
+  }).action((_flags: object, command: Command) => runCommand(command, status));
 }
 
 async function status({ connection, signal, output, json, endWith }: CommandContext): Promise<void> {

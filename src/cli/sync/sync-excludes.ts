@@ -10,16 +10,16 @@ export interface ExcludeFlags {
   readonly excludeFrom?: readonly string[];
 }
 
-/** `effect`: what the command does with an entry that matches. */
+/** `effect` is what the command does with a matching entry, for the help text. */
 export function addExcludeOptions(command: Command, effect: string): Command {
-  const gather = (value: string, before: readonly string[] = []) => [...before, value];
+  const append = (value: string, before: readonly string[] = []) => [...before, value];
   return command
     .option(
       '--exclude <pattern>',
-      `${effect} what matches, as a line of .gitignore would; ./name is /name; repeatable`,
-      gather,
+      `${effect} entries that match this .gitignore pattern; ./name means /name; repeatable`,
+      append,
     )
-    .option('--exclude-from <file>', 'read such patterns from a file; repeatable', gather);
+    .option('--exclude-from <file>', 'read exclude patterns from this file; repeatable', append);
 }
 
 /** Undefined if nothing is excluded. Patterns from files come first, because later patterns win. */

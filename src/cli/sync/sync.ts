@@ -8,10 +8,11 @@ import type { Command } from 'commander';
 import { type BlobHash, formatHash, hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
+import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
-import { addSharedOptions, type CommandContext, runCommand } from '../command/command-context.js';
-import { addCopiesOption, type CopiesFlags, copiesOf } from '../command/copies-option.js';
+import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
+import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/copies-option.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { formatBytes } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
@@ -25,7 +26,7 @@ import { SyncReader } from './sync-reader.js';
 import { SyncReports } from './sync-reports.js';
 import { type SyncDeps, type SyncResult, syncDirectory } from './sync-run.js';
 
-interface SyncFlags extends ExcludeFlags, CopiesFlags {
+interface SyncFlags extends ExcludeFlags, ReplicasFlags {
   readonly name?: string;
   readonly watch?: boolean;
   readonly dryRun?: boolean;
@@ -34,24 +35,34 @@ interface SyncFlags extends ExcludeFlags, CopiesFlags {
 }
 
 export function addSyncCommand(program: Command): void {
-  addExcludeOptions(addCopiesOption(addSharedOptions(program.command('sync'))), 'leave out')
-    .description('store a directory as a tree, sending only what is missing; prints the tree\'s digest "blake3:<hex>"')
-    .argument('<directory>')
-    .option('--name <name>', 'give the tree this name, as its next version; see cairn trees')
-    .option('--times', 'also store when each file was last modified, which makes another tree; checkout restores it')
-    .option('--watch', 'go on, and store the directory again whenever something in it changes')
-    .option('--dry-run', 'print what would be uploaded, "upload path" a line, and neither send nor store anything')
-    .option('--no-cache', 'read every file, also those that have not changed since the last time')
-    .action((directory: string, flags: SyncFlags, command: Command) =>
+  const command = addClientCommand(program, 'sync', {
+    summary: 'upload a directory as a tree',
+    details: [
+      'Uploads only the blobs that the server lacks, and prints the digest of the tree. Entries that cannot be read or stored are reported and skipped, and the exit code is 1.',
+    ],
+    examples: ['cairn sync ./site --name site', 'cairn sync . --exclude node_modules --exclude .git --watch'],
+  })
+    .argument('<directory>', 'directory to upload')
+    .option('--name <name>', 'store the tree as the next version of this name; see "cairn trees"')
+    .option('--times', 'record modification times, which checkout restores; this changes the digest')
+    .option('--watch', 'keep running, and sync again whenever the directory changes')
+    .option('--dry-run', 'print "upload path" for each file that would be uploaded, and store nothing')
+    .option('--no-cache', 'hash every file, even if it appears unchanged since the last sync');
+  addReplicasOption(addExcludeOptions(command, 'skip')).action(
+    (directory: string, flags: SyncFlags, command: Command) =>
       runCommand(command, (context) => sync(context, directory, flags)),
-    );
+  );
 }
 
 async function sync(context: CommandContext, name: string, flags: SyncFlags): Promise<void> {
   if (flags.name !== undefined) checkTreeName(flags.name);
   const path = resolve(name);
+  if (isFile(path)) {
+    const advice = `use \`${commandName()} put\` to store it as a blob, or \`${commandName()} file put\` to store it by name`;
+    throw new CairnError('failed_precondition', `${name} is a file, not a directory: ${advice}`);
+  }
   realDirectory(path);
-  const copiesMin = copiesOf(flags);
+  const copiesMin = minReplicasOf(flags);
   const excludes = await readExcludes(flags);
   const reports = new SyncReports(context);
   const reader = new SyncReader();
@@ -174,6 +185,14 @@ function warnOfIdle({ note }: CommandContext, excludes: Excludes | undefined): v
   const more = idle.length > shown.length ? ` and ${idle.length - shown.length} more` : '';
   const what = `${shown.join(', ')}${more}`;
   note(`warning: nothing matches ${what}; patterns begin at the directory, as in its .gitignore`, { patterns: idle });
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
 }
 
 function realDirectory(name: string): string {

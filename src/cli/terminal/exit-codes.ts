@@ -1,4 +1,4 @@
-// The meaning of each exit code. Help prints this table, and every command ends with one of its codes.
+// The exit codes of all commands. Help and the reference print this table.
 
 import { CairnError, type ErrorCode } from '../../base/errors.js';
 
@@ -16,18 +16,18 @@ export const exitCodes = {
   terminated: 143,
 } as const;
 
-const meanings: Record<keyof typeof exitCodes, string> = {
-  ok: 'done',
-  failed: 'failed, in part or as a whole',
-  different: 'diff, verify: not the same',
-  unwell: 'status, scrub, fsck: something is wrong',
-  usage: 'the command line or its input is wrong',
-  notFound: 'no such blob, or no such path in a tree',
-  unreachable: 'the server cannot be reached or does not answer',
-  corrupt: 'the bytes are not what their digest says',
+export const exitCodeMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
+  ok: 'success',
+  failed: 'the command failed, wholly or in part',
+  different: 'diff, verify: differences found',
+  unwell: 'status, scrub, fsck: problems found',
+  usage: 'invalid command line or input',
+  notFound: 'blob, name or path not found',
+  unreachable: 'the server is unreachable or timed out',
+  corrupt: 'data does not match its digest',
   interrupted: 'interrupted (Ctrl-C)',
-  outputClosed: 'whoever read the output went away',
-  terminated: 'told to stop (SIGTERM)',
+  outputClosed: 'the output was closed (broken pipe)',
+  terminated: 'terminated (SIGTERM)',
 };
 
 const exitCodeOf: Partial<Record<ErrorCode, number>> = {
@@ -44,8 +44,9 @@ export function exitCodeFor(error: unknown): number {
   return (error instanceof CairnError ? exitCodeOf[error.code] : undefined) ?? exitCodes.failed;
 }
 
-export const exitCodesHelp = `
-Exit codes:
-${Object.entries(exitCodes)
-  .map(([name, code]) => `  ${String(code).padEnd(4)} ${meanings[name as keyof typeof exitCodes]}`)
-  .join('\n')}`;
+export const exitCodesHelp = [
+  'Exit codes:',
+  ...Object.entries(exitCodes).map(
+    ([name, code]) => `${String(code).padEnd(4)} ${exitCodeMeanings[name as keyof typeof exitCodes]}`,
+  ),
+].join('\n  ');

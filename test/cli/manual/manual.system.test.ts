@@ -24,7 +24,7 @@ describeWith('the manual page in man', 'man', findProgram('man'), (man) => {
       const { stdout: help } = await runCairn([...command, '--help']);
       for (const option of help.match(/--[a-z][a-z-]+/g)!) expect(stdout).toContain(option);
     }
-    for (const words of ['cairn user add [options] <name>', 'Lines are "A path"', 'Exit codes:'])
+    for (const words of ['cairn user add [options] <name>', 'Prints "A path"', 'cairn diff site@1 site', 'Exit codes:'])
       expect(stdout).toContain(words);
   });
 });

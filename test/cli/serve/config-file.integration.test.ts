@@ -73,9 +73,16 @@ it('yields to the command line', async () => {
     listen: [{ face: 'all', host: '127.0.0.1', port: 2 }],
     workers: 3,
     insecure: true,
-    lane: false,
+    fastPath: false,
     ui: true,
   });
+});
+
+it.each(['no-fast-path', 'no-lane'])('disables the fast path with %s, as a key and as a flag', async (name) => {
+  expect(await settings('')).toMatchObject({ fastPath: true });
+  expect(await settings(`${name} = false`)).toMatchObject({ fastPath: true });
+  expect(await settings(`${name} = true`)).toMatchObject({ fastPath: false });
+  expect(await settings('', [`--${name}`])).toMatchObject({ fastPath: false });
 });
 
 it.each([

@@ -1,0 +1,83 @@
+// Blobs, named files and named trees each have their own commands. When a command rejects its argument, this module
+// checks whether the argument names an item of another kind, and suggests the command for that kind.
+
+import type { Command } from 'commander';
+import { systemClock } from '../../base/clock.js';
+import type { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
+import { commandName } from '../../base/node/command-name.js';
+import { treeSource } from '../../client/blobs/tree-source.js';
+import { connect } from '../../client/connect.js';
+import { FileClient } from '../../client/files/file-client.js';
+import { TreeReader } from '../../format/tree/tree-reader.js';
+import type { Connection } from './connection.js';
+import { blobOf } from './digest-argument.js';
+import { commandPath } from './help.js';
+
+type Kind = 'file' | 'tree' | 'blob';
+
+/** For each command, its equivalent for other kinds. `%` stands for the argument. */
+const equivalents: Readonly<Record<string, Partial<Record<Kind, string>>>> = {
+  'cairn get': { file: 'file get %', tree: 'checkout % DIRECTORY' },
+  'cairn stat': { file: 'file info %', tree: 'trees ls %' },
+  'cairn rm': { file: 'file rm %', tree: 'trees rm %' },
+  'cairn ls': { file: 'file info %', blob: 'stat %' },
+  'cairn cat': { file: 'file get %', blob: 'get %' },
+  'cairn checkout': { file: 'file get % -o FILE', blob: 'get % -o FILE' },
+  'cairn file get': { tree: 'checkout % DIRECTORY', blob: 'get %' },
+  'cairn file info': { tree: 'trees ls %', blob: 'stat %' },
+  'cairn file versions': { tree: 'trees ls %' },
+  'cairn file prune': { tree: 'trees prune %' },
+  'cairn file rm': { tree: 'trees rm %', blob: 'rm %' },
+  'cairn trees ls': { file: 'file versions %' },
+  'cairn trees prune': { file: 'file prune %' },
+  'cairn trees rm': { file: 'file rm %' },
+};
+
+const nouns: Readonly<Record<Kind, string>> = { file: 'a named file', tree: 'a named tree', blob: 'a blob' };
+
+/** Best effort: lookups are not retried, and one that fails or times out yields no suggestion. */
+export async function suggestCommands(
+  command: Command,
+  error: CairnError,
+  { urls, options }: Connection,
+  canceled: AbortSignal,
+): Promise<string[]> {
+  const candidates = Object.entries(equivalents[commandPath(command)] ?? {}) as [Kind, string][];
+  const given: string[] = [command.processedArgs[0] ?? []].flat();
+  const isRejected = (text: string) =>
+    given.length > 1
+      ? error.message.includes(JSON.stringify(text))
+      : error.code === 'invalid_argument' || error.message.includes(text);
+  const argument = given.find(isRejected);
+  if (argument === undefined || candidates.length === 0) return [];
+
+  const client = connect(urls, { ...options, retryCount: 0 });
+  const files = new FileClient({ addresses: urls, ...options, retryCount: 0 });
+  const timeout = new AbortController();
+  const cancelTimeout = systemClock.after(limits.unreadyStatusMillisecondsMax, () => timeout.abort());
+  const signal = AbortSignal.any([canceled, timeout.signal]);
+  const find: Record<Kind, () => Promise<unknown>> = {
+    file: () => files.find(argument),
+    tree: async () => (await client.namedTrees()).find(argument, { signal }),
+    async blob() {
+      const hash = await blobOf({ client, signal }, argument);
+      const isTree = await TreeReader.open(treeSource(client, signal), hash).then(Boolean, () => false);
+      return isTree ? undefined : (await client.stat([hash], { signal }))[0];
+    },
+  };
+  const aborted = new Promise<undefined>((resolve) => signal.addEventListener('abort', () => resolve(undefined)));
+  try {
+    const found = await Promise.all(candidates.map(([kind]) => Promise.race([find[kind]().catch(() => {}), aborted])));
+    const quoted = /^[\w@%+=:,./-]+$/.test(argument) ? argument : `'${argument.replaceAll("'", "'\\''")}'`;
+    return candidates
+      .filter((_, index) => found[index] !== undefined)
+      .map(
+        ([kind, line]) => `${quoted} is ${nouns[kind]}: use \`${commandName()} ${line.replace('%', () => quoted)}\``,
+      );
+  } finally {
+    cancelTimeout();
+    files.close();
+    client.close();
+  }
+}
