@@ -7,6 +7,6 @@ it.each([
   { name: 'commands', generate: commandsPage },
   { name: 'metrics', generate: metricsPage },
   { name: 'errors', generate: errorsPage },
-])('docs/reference/$name.md matches the code', async ({ name, generate }) => {
+])('the reference page $name matches the code', async ({ name, generate }) => {
   await expect(await generate()).toMatchFileSnapshot(`../../docs/reference/${name}.md`, 'run `npm run docs`');
 });

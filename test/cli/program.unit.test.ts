@@ -17,11 +17,11 @@ function helpOf(command: Command, columns?: number): string {
   return text;
 }
 
-/** Parses the `cairn` command of a shell line with the real parser, and returns the command that would run. */
+/** Parses the last `cairn` command of a shell line with the real parser, and returns the command that would run. */
 async function parse(line: string): Promise<Command> {
   const [, ...args] = line
     .split(/ [|>] /)
-    .find((piece) => piece.startsWith('cairn '))!
+    .findLast((piece) => piece.startsWith('cairn '))!
     .split(' ');
   const program = await createProgram(args[0]);
   let selected: Command | undefined;

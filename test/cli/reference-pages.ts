@@ -91,7 +91,7 @@ export async function commandsPage(): Promise<string> {
     ...commands.flatMap(commandSection),
     '## Global options',
     'Every command that connects to a server takes these options, before or after its name.',
-    ...optionTables(program.options),
+    ...optionTables(program.options.filter(({ long }) => long !== '--version')),
     '## Environment variables',
     ...table(
       ['Variable', 'Meaning'],
