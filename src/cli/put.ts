@@ -7,7 +7,7 @@ import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { PutOutcome, PutSummary } from '../client/blobs/put-many.js';
 import { addClientCommand, type CommandContext, runCommand } from './command/command-context.js';
-import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/copies-option.js';
+import { addReplicasOption, minReplicasOf, type ReplicasFlags } from './command/replicas-option.js';
 import { copyFile, tellChanged } from './files/changed-file.js';
 import { FileHasher, type NamedFile } from './files/hash-files.js';
 import { readSmallFile } from './files/small-file.js';

@@ -12,7 +12,7 @@ import { commandName } from '../../base/node/command-name.js';
 import type { NamedTree } from '../../client/services/named-tree-client.js';
 import { checkTreeName } from '../../names/tree/tree-reference.js';
 import { addClientCommand, type CommandContext, runCommand } from '../command/command-context.js';
-import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/copies-option.js';
+import { addReplicasOption, minReplicasOf, type ReplicasFlags } from '../command/replicas-option.js';
 import { unreadable } from '../terminal/file-chunks.js';
 import { formatBytes } from '../terminal/format.js';
 import type { Progress } from '../terminal/progress.js';
