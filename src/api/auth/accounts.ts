@@ -30,6 +30,8 @@ export interface AccountsDeps {
   readonly onExist?: (() => void) | undefined;
   /** Called whenever the signing key may have been exchanged. */
   readonly onKeysRead?: (() => void) | undefined;
+  /** See `AuthenticatorDeps`. */
+  readonly onInvalidate?: (() => void) | undefined;
 }
 
 export interface Accounts {
@@ -51,7 +53,7 @@ export interface Accounts {
 
 /** Makes the signing key when there is none. Fails as the metadata does. */
 export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
-  const { kv, clock, random, logger, passwordCost } = deps;
+  const { kv, clock, random, logger, passwordCost, onInvalidate } = deps;
   const readKeys = () => openSigningKeys(deps);
   await readKeys();
   const signed = new SignedTokens({ keys: readKeys, clock });
@@ -75,7 +77,15 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   const hasher = new PasswordHasher({ random, cost: passwordCost });
   const failures = new FailedLogins(clock);
   const checkPassword = passwordCheck({ book, hasher, failures });
-  const authenticator: Authenticator = new Authenticator({ book, logins, signed, checkPassword, clock, random });
+  const authenticator: Authenticator = new Authenticator({
+    book,
+    logins,
+    signed,
+    checkPassword,
+    clock,
+    random,
+    onInvalidate,
+  });
   note(!(await book.isEmpty()));
 
   let isFollowing = false;

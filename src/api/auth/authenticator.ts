@@ -21,6 +21,8 @@ export interface AuthenticatorDeps {
   readonly checkPassword: CheckPassword;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
+  /** Called synchronously whenever cache entries are invalidated, so that workers drop their copies. */
+  readonly onInvalidate?: (() => void) | undefined;
 }
 
 /** A principal, and until when it may be remembered, in milliseconds of Unix time. */
@@ -59,6 +61,7 @@ export class Authenticator {
   /** Forgets what is known of this account, since it may have lost a right. */
   forget(name: string): void {
     this.#changes++;
+    this.#deps.onInvalidate?.();
     for (const [key, { principal }] of this.#known) if (principal.name === name) this.#known.delete(key);
     // Later callers must not share an answer that was read before the change.
     this.#underWay.clear();
@@ -73,6 +76,7 @@ export class Authenticator {
   /** Forgets what is known of all accounts, since each may have lost a right. */
   forgetAll(): void {
     this.#changes++;
+    this.#deps.onInvalidate?.();
     this.#known.clear();
     this.#underWay.clear();
   }
@@ -81,8 +85,10 @@ export class Authenticator {
     const changesBefore = this.#changes;
     try {
       const known = await this.#lookUp(caller);
-      if (this.#isFollowing && this.#changes === changesBefore) this.#remember(key, known);
-      return known.principal;
+      if (!this.#isFollowing || this.#changes !== changesBefore) return known.principal;
+      const principal = { ...known.principal, cachedUntil: known.until };
+      this.#remember(key, { ...known, principal });
+      return principal;
     } finally {
       if (this.#changes === changesBefore) this.#underWay.delete(key);
     }

@@ -43,6 +43,8 @@ export interface Principal {
    * of password. Undefined for callers without an account.
    */
   readonly accountStamp?: string;
+  /** Set if the authenticator has cached this principal: when its entry expires, in Unix milliseconds. */
+  readonly cachedUntil?: number;
 }
 
 /** Every caller of a server without accounts. It may do everything. */

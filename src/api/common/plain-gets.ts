@@ -13,6 +13,7 @@ export interface PlainGet {
   readonly hash: BlobHash;
   /** As the client asks for it: it may lie outside the blob. Undefined for all. */
   readonly range: ByteRange | undefined;
+  readonly authorization: string | undefined;
 }
 
 export interface GetListener {
@@ -20,6 +21,11 @@ export interface GetListener {
   admits(headers: IncomingHttpHeaders): boolean;
   /** Whether it was answered; if not, nothing was done. Never rejects. */
   answer(get: PlainGet, socket: Socket): boolean | Promise<boolean>;
+}
+
+/** The header lines of a connection's last request, without its range. */
+interface AdmittedHeaders extends Pick<PlainGet, 'authorization'> {
+  readonly lines: string;
 }
 
 const requestLine = /^GET \/blobs\/([0-9a-f]{64}) HTTP\/1\.1\r\n/;
@@ -50,7 +56,7 @@ export class PlainGets {
   }
 
   serve(socket: Socket): void {
-    let admitted: string | undefined;
+    let admitted: AdmittedHeaders | undefined;
     const fail = (error: unknown) => {
       this.#onException(error);
       this.#busy.delete(socket);
@@ -68,14 +74,15 @@ export class PlainGets {
       const text = piece.toString('latin1');
       const hex = requestLine.exec(text)?.[1];
       const { range, lines } = withoutRange(text.slice(requestLineLength));
+      if (hex !== undefined && lines !== admitted?.lines) admitted = this.#admit(lines);
       // A client that does not take its answers as fast as it asks for them needs more patience than there is here.
-      if (hex === undefined || socket.writableNeedDrain || !(lines === admitted || this.#admits(lines))) {
+      if (hex === undefined || admitted === undefined || socket.writableNeedDrain) {
         giveBack(piece);
         leave();
         return;
       }
-      admitted = lines;
-      const answering = this.#listener.answer({ hash: parseHash(hex), range }, socket);
+      const { authorization } = admitted;
+      const answering = this.#listener.answer({ hash: parseHash(hex), range, authorization }, socket);
       if (answering === true) return;
       giveBack(piece);
       if (answering === false) leave();
@@ -120,9 +127,10 @@ export class PlainGets {
     socket.setTimeout(limits.idleConnectionMillisecondsMax);
   }
 
-  #admits(lines: string): boolean {
+  #admit(lines: string): AdmittedHeaders | undefined {
     const headers = lines.length <= limits.plainHeadersBytesMax ? parseHeaders(lines) : undefined;
-    return headers !== undefined && this.#listener.admits(headers);
+    if (headers === undefined || !this.#listener.admits(headers)) return undefined;
+    return { lines, authorization: headers.authorization };
   }
 
   /** Closes the connections, once the clients have their answers. */

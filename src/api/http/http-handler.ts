@@ -14,13 +14,13 @@ import { failResponse } from '../common/contain-errors.js';
 import type { GetListener } from '../common/plain-gets.js';
 import type { NodeRequest, NodeResponse, RequestListener } from '../common/request-listener.js';
 import { Exchange, type ExchangeDeps } from './exchange.js';
-import { answerPlainGet } from './plain-get.js';
+import { servePlainGet } from './plain-get.js';
+import { wantsWholeBlob } from './read-blob.js';
 import type { HttpResponse } from './response.js';
 import { type Found, type Route, Router } from './router.js';
 import { type RoutesDeps, routes } from './routes.js';
 import { saveRoute } from './save-route.js';
 import { sendAnswer } from './send-response.js';
-import { answerSmallGet, asksForAll } from './small-get.js';
 
 export interface HttpDeps extends ExchangeDeps, RoutesDeps {
   /** Asked about every request before its body is read. */
@@ -68,9 +68,9 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
 
   return {
     gets: {
-      admits: asksForAll,
+      admits: wantsWholeBlob,
       answer(get, socket) {
-        const answering = answerPlainGet(deps, get, socket);
+        const answering = servePlainGet(deps, get, socket);
         if (typeof answering === 'boolean') return answering;
         const forget = () => void underWay.delete(call);
         const call: Promise<void> = answering.then(forget, forget);
@@ -79,7 +79,6 @@ export function httpHandler(deps: HttpDeps): HttpHandler {
       },
     },
     handler(request, response) {
-      if (answerSmallGet(deps, request, response)) return;
       const exchange = new Exchange(request, response, deps);
       const { name, need, handle, describeError } = router.find(
         exchange.method,

@@ -1,120 +1,183 @@
-// The same answer as that of `small-get.ts` or `read-blob.ts`, byte for byte, to a request that Node's server has not seen.
+// The fast path of `GET /blobs/{hash}`: writes the response for a small blob or a short range straight to the socket. The
+// response and the call record are the same as those of `read-blob.ts`. This path never sends an error: it declines the
+// request, and the general handler then serves or refuses it.
 
 import type { Socket } from 'node:net';
 import { BufferPool } from '../../base/async/buffer-pool.js';
-import type { BlobHandle } from '../../base/blob-store.js';
-import { dateAt } from '../../base/clock.js';
+import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
+import { type Clock, dateAt } from '../../base/clock.js';
 import { hashHex } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { ByteRange } from '../../base/range.js';
-import type { OtherCall } from '../common/call-log.js';
+import type { Authorizer } from '../auth/authorizer.js';
+import { connectionOf } from '../auth/connection.js';
+import { everybody, type Principal } from '../auth/principal.js';
+import type { CallObserver, OtherCall } from '../common/call-log.js';
 import type { PlainGet } from '../common/plain-gets.js';
 import { contentRange } from './byte-ranges.js';
-import type { ReadBlobDeps } from './read-blob.js';
-import { blobHeaders, recorded, type SmallGetDeps } from './small-get.js';
+import { blobVary, immutableCaching } from './read-blob.js';
 
-type Deps = SmallGetDeps & Pick<ReadBlobDeps, 'store'>;
+export interface PlainGetDeps {
+  readonly store: Pick<BlobStore, 'readNow' | 'open'>;
+  readonly authorizer: Pick<Authorizer, 'isOpen' | 'admit' | 'watch'>;
+  readonly clock: Clock;
+  nextCallId(): string;
+  readonly onCall: CallObserver;
+}
 
-/** More than the longest head, which stands right before the bytes. */
-const headRoom = 512;
-const wholeBytes = headRoom + limits.fastPathCopiedBytesMax;
-const wholeSpares = new BufferPool(wholeBytes * limits.fastPathPoolCountMax);
-const rangeRoom = headRoom + limits.promptReadBytesMax;
-const rangeSpares = new BufferPool(limits.bufferPoolBytesMax);
+/** A request that the authorizer has admitted. */
+interface Admitted extends PlainGet {
+  readonly socket: Socket;
+  readonly principal: Principal;
+  readonly started: number;
+}
+
+/** The route's name in `routes.ts`, for logs and metrics. */
+const method = 'GET /blobs/{hash}';
+const bearer = /^bearer /i;
+/** Space reserved in front of the body; more than the longest response head. */
+const headBytesMax = 512;
+const wholeBufferBytes = headBytesMax + limits.fastPathCopiedBytesMax;
+const wholePool = new BufferPool(wholeBufferBytes * limits.fastPathPoolCountMax);
+const rangeBufferBytes = headBytesMax + limits.promptReadBytesMax;
+const rangePool = new BufferPool(limits.bufferPoolBytesMax);
 const encoder = new TextEncoder();
 const keepAlive = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.idleConnectionMillisecondsMax / 1000}\r\n\r\n`;
 
-/** Whether it was answered; if not, nothing was done. Never rejects. */
-export function answerPlainGet(deps: Deps, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
-  if (!deps.authorizer.isOpen()) return false;
-  return get.range === undefined ? answerWhole(deps, get, socket) : answerRange(deps, get, get.range, socket);
+/** Returns whether the request was served. If not, nothing was sent or recorded. */
+export function servePlainGet(deps: PlainGetDeps, get: PlainGet, socket: Socket): boolean | Promise<boolean> {
+  const started = deps.clock.monotonic();
+  const serve = (principal: Principal | undefined) => {
+    if (principal === undefined) return false;
+    const { hash, range, authorization } = get;
+    const request = { hash, range, authorization, socket, principal, started };
+    return range === undefined ? serveWhole(deps, request) : serveRange(deps, request, range);
+  };
+  const admitted = admit(deps, get, socket);
+  return admitted instanceof Promise ? admitted.then(serve, () => false) : serve(admitted);
 }
 
-function answerWhole(deps: Deps, get: PlainGet, socket: Socket): boolean {
-  const started = deps.clock.monotonic();
-  const memory = wholeSpares.take(wholeBytes);
-  const size = deps.store.readNow?.(get.hash, memory.subarray(headRoom));
+/**
+ * Calls the authorizer for every request, as the general handler does; nothing is cached per connection. Only bearer tokens
+ * are tried: the general handler checks a declined request again, so a wrong password would count as two failed logins.
+ */
+function admit({ authorizer }: PlainGetDeps, { authorization }: PlainGet, socket: Socket) {
+  if (authorizer.isOpen()) return everybody;
+  if (authorization === undefined || !bearer.test(authorization)) return undefined;
+  const { address, certificateName } = connectionOf(socket);
+  try {
+    return authorizer.admit({ authorization, address, certificateName }, 'read');
+  } catch {
+    return undefined;
+  }
+}
+
+/** Serves a blob that the store can read synchronously. */
+function serveWhole(deps: PlainGetDeps, request: Admitted): boolean {
+  const memory = wholePool.take(wholeBufferBytes);
+  const size = deps.store.readNow?.(request.hash, memory.subarray(headBytesMax));
   if (size === undefined) {
-    wholeSpares.give(memory);
+    wholePool.give(memory);
     return false;
   }
-  const body = { start: headRoom, end: headRoom + size };
-  send(deps, get, socket, { size, started, memory, body, spares: wholeSpares });
+  send(deps, request, { size, memory, body: { start: headBytesMax, end: headBytesMax + size }, pool: wholePool });
   return true;
 }
 
-/** Only what is read at once for anybody. If something is wrong with the blob or the range, those tell who answer instead. */
-async function answerRange(deps: Deps, get: PlainGet, range: ByteRange, socket: Socket): Promise<boolean> {
-  const { store, clock } = deps;
-  const started = clock.monotonic();
+/** Serves a range of at most `firstReadBytes`. Returns false on any error. */
+async function serveRange(deps: PlainGetDeps, request: Admitted, range: ByteRange): Promise<boolean> {
   if (range.start >= range.end || range.end - range.start > limits.firstReadBytes) return false;
-  const handle = await store.open(get.hash).catch(() => undefined);
+  const handle = await deps.store.open(request.hash).catch(() => undefined);
   if (handle === undefined) return false;
-  const memory = rangeSpares.take(rangeRoom);
+  const memory = rangePool.take(rangeBufferBytes);
   const body = await readInto(memory, handle, range).catch(() => undefined);
   await handle.close().catch(() => {});
   if (body === undefined) {
-    rangeSpares.give(memory);
+    rangePool.give(memory);
     return false;
   }
-  send(deps, get, socket, { size: handle.digest.size, started, memory, body, spares: rangeSpares });
+  send(deps, request, { size: handle.digest.size, memory, body, pool: rangePool });
   return true;
 }
 
-/** Returns where in the memory the bytes lie, with room for a head before them. Undefined for a range that reaches beyond the blob. */
+/** Returns the position of the bytes in `memory`, or undefined if the range ends beyond the blob. */
 async function readInto(memory: Uint8Array, handle: BlobHandle, range: ByteRange): Promise<ByteRange | undefined> {
   if (range.end > handle.digest.size) return undefined;
-  const bytes = await handle.read(range, memory.subarray(headRoom));
+  const bytes = await handle.read(range, memory.subarray(headBytesMax));
   const isInPlace = bytes.buffer === memory.buffer;
-  if (!isInPlace) memory.set(bytes, headRoom);
-  const start = isInPlace ? bytes.byteOffset - memory.byteOffset : headRoom;
+  if (!isInPlace) memory.set(bytes, headBytesMax);
+  const start = isInPlace ? bytes.byteOffset - memory.byteOffset : headBytesMax;
   return { start, end: start + bytes.length };
 }
 
-interface Found {
-  /** Of the whole blob. */
+interface Content {
+  /** The size of the whole blob. */
   readonly size: number;
-  readonly started: number;
-  /** Goes back to `spares` as soon as the system has a copy of all of it. */
+  /** Returns to `pool` only if the kernel accepts the whole response immediately. */
   readonly memory: Uint8Array;
-  readonly spares: BufferPool;
-  /** Where the bytes lie in it. There is room for a head before them. */
+  readonly pool: BufferPool;
+  /** The position of the body in `memory`; at least `headBytesMax` from its start. */
   readonly body: ByteRange;
 }
 
-function send(deps: Deps, { hash, range }: PlainGet, socket: Socket, found: Found): void {
-  const { size, started, memory, spares, body } = found;
-  const length = body.end - body.start;
-  const record = recorded(deps, { socket, size: length, started });
-  const status = range === undefined ? '200 OK' : '206 Partial Content';
-  const extra = range === undefined ? '' : `content-range: ${contentRange(range, size)}\r\n`;
-  const head = encoder.encode(headOf(status, hashHex(hash), length, extra, deps.clock.now()));
+function send(deps: PlainGetDeps, request: Admitted, { size, memory, pool, body }: Content): void {
+  const { clock, authorizer } = deps;
+  const { socket, principal, started } = request;
+  const bytesOut = body.end - body.start;
+  // The id is taken here, not in the callback, because it names the current trace.
+  const id = deps.nextCallId();
+  const head = encoder.encode(headOf(request, size, bytesOut, clock.now()));
   const start = body.start - head.length;
   memory.set(head, start);
   let failure: OtherCall['code'] = 'canceled';
-  let cancelTimeout = () => {};
+  let stopWatching: (() => void) | undefined;
   socket.write(memory.subarray(start, body.end), (error) => {
-    cancelTimeout();
-    record(error ? failure : 'ok');
-  });
-  if (socket.writableLength === 0) spares.give(memory);
-  else {
-    cancelTimeout = deps.clock.after(limits.stalledBodyMillisecondsMax, () => {
-      failure = 'timeout';
-      socket.destroy();
+    stopWatching?.();
+    const { peer } = connectionOf(socket);
+    const code = error ? failure : 'ok';
+    const milliseconds = clock.monotonic() - started;
+    deps.onCall({
+      id,
+      peer,
+      account: principal.name,
+      protocol: 'http',
+      method,
+      code,
+      bytesIn: 0,
+      bytesOut,
+      milliseconds,
     });
+  });
+  if (socket.writableLength === 0) {
+    pool.give(memory);
+    return;
   }
+  const abortWith = (code: typeof failure) => () => {
+    failure = code;
+    socket.destroy();
+  };
+  const cancelTimeout = clock.after(limits.stalledBodyMillisecondsMax, abortWith('timeout'));
+  const cancelWatch = authorizer.watch(principal, 'read', abortWith('unauthenticated'));
+  stopWatching = () => {
+    cancelTimeout();
+    cancelWatch();
+  };
 }
 
-function headOf(status: string, hex: string, length: number, extra: string, now: number): string {
-  let head = `HTTP/1.1 ${status}\r\n`;
-  for (const [name, value] of Object.entries(blobHeaders(hex, length))) head += `${name}: ${value}\r\n`;
-  return `${head}${extra}Date: ${dateOf(now)}\r\n${keepAlive}`;
+function headOf({ hash, range, principal }: Admitted, size: number, length: number, now: number): string {
+  return (
+    `HTTP/1.1 ${range === undefined ? '200 OK' : '206 Partial Content'}\r\n` +
+    `content-type: application/octet-stream\r\ncontent-length: ${length}\r\n` +
+    (range === undefined ? '' : `content-range: ${contentRange(range, size)}\r\n`) +
+    `accept-ranges: bytes\r\netag: "blake3:${hashHex(hash)}"\r\n` +
+    `cache-control: ${immutableCaching(principal.name)}\r\nx-content-type-options: nosniff\r\n` +
+    `vary: ${blobVary}\r\nDate: ${dateOf(now)}\r\n${keepAlive}`
+  );
 }
 
 let [dateSecond, date] = [-1, ''];
 
-/** Made anew once a second. */
+/** Formats the date at most once a second. */
 function dateOf(now: number): string {
   const second = Math.floor(now / 1000);
   if (second !== dateSecond) [dateSecond, date] = [second, dateAt(now).toUTCString()];

@@ -1,8 +1,10 @@
 // GET and HEAD of one blob, by its own name or another: whole, conditional, or in parts.
 
+import type { IncomingHttpHeaders } from 'node:http';
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, parseHash, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
 import { blobBody } from './blob-body.js';
 import { blobTag } from './conditions.js';
@@ -36,8 +38,24 @@ const plainView: BlobView = {
   size: undefined,
 };
 
-export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): Promise<HttpResponse> {
-  return serveBlob(deps, exchange, parseHash(name), plainView);
+/** With any of these headers the response may be something other than the whole blob, or the request has a body. */
+const qualifyingHeaders = ['range', 'if-range', 'if-match', 'if-none-match', 'content-length', 'transfer-encoding'];
+/** Shared by all requests, since `readNow` is synchronous. */
+const scratch = new Uint8Array(limits.fastPathCopiedBytesMax);
+
+/** Whether a GET with these headers is an unconditional request for the whole blob, and not for a slice. */
+export function wantsWholeBlob(headers: IncomingHttpHeaders): boolean {
+  return !/cairn/i.test(headers.accept ?? '') && qualifyingHeaders.every((name) => headers[name] === undefined);
+}
+
+export function readBlob(deps: ReadBlobDeps, exchange: Exchange, name: string): HttpResponse | Promise<HttpResponse> {
+  const hash = parseHash(name);
+  // A small blob that the store can read synchronously needs no handle.
+  const isWhole = exchange.method === 'GET' && wantsWholeBlob(exchange.request.headers);
+  const size = isWhole ? deps.store.readNow?.(hash, scratch) : undefined;
+  if (size === undefined) return serveBlob(deps, exchange, hash, plainView);
+  const { status, headers } = answerBlob(exchange, deps.random, toDigest(hash, size), plainView);
+  return { status, headers, body: Buffer.from(scratch.subarray(0, size)) };
 }
 
 /** Answers GET and HEAD with a blob: whole, in parts, or "not modified". `not_found` when it is not here. */
@@ -74,11 +92,15 @@ function answerBlob(exchange: Exchange, random: Random, { hash, size }: Digest, 
   return contentResponse(exchange, random, { size, tag, contentType: view.contentType, headers });
 }
 
-/** For content that never changes under its name. An answer to an account must not get into a cache that others share. */
+/** The `cache-control` of immutable content. A response to an account must stay out of shared caches. */
+export function immutableCaching(account: string): string {
+  return `${account === '' ? 'public' : 'private'}, ${everlasting}`;
+}
+
 export function immutableHeaders({ account }: Pick<Exchange, 'account'>, tag: string): ResponseHeaders {
   return {
     etag: tag,
-    'cache-control': `${account === '' ? 'public' : 'private'}, ${everlasting}`,
+    'cache-control': immutableCaching(account),
     // A browser must not take the bytes for a script, whatever they look like.
     'x-content-type-options': 'nosniff',
   };

@@ -110,6 +110,7 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   const accounts = await openAccounts({
     ...{ kv, clock, random, logger, passwordCost },
     onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
+    onInvalidate: () => Atomics.add(numbers.credentialGeneration, 0, 1),
     onKeysRead: () => Atomics.add(numbers.keyTurn, 0, 1),
   });
   closers.add(() => accounts.close());

@@ -26,8 +26,10 @@ export interface SharedNumbers {
   readonly budgetBytes: Int32Array;
   /** Bytes taken from the budget of RPC messages, which all threads share. */
   readonly messageBytes: Int32Array;
-  /** 1 from the first account on: then workers have to ask the owner about every call. */
+  /** 1 from the first account on: then workers must authenticate every call. */
   readonly accountsExist: Int32Array;
+  /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
+  readonly credentialGeneration: Int32Array;
   /** Counts up whenever the key that tokens are signed with may have been exchanged. */
   readonly keyTurn: Int32Array;
   /** 1 where other nodes have copies of the blobs. */
@@ -47,6 +49,7 @@ const number = () => new Int32Array(new SharedArrayBuffer(4));
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
     ...{ budgetBytes: number(), messageBytes: number(), accountsExist: number(), keyTurn: number() },
+    credentialGeneration: number(),
     ...{ isReplicated: number(), sweeps: number(), leases, holds: shareHolds() },
   };
 }

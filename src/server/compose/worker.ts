@@ -7,6 +7,7 @@ import type { Authorizer } from '../../api/auth/authorizer.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
 import { everybody, type Principal } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
+import { TokenCache } from '../../api/auth/token-cache.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
 import type { NodeRequest, RequestListeners } from '../../api/common/request-listener.js';
 import { ServingState } from '../../api/common/serving-state.js';
@@ -136,11 +137,16 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     if (hasAccounts()) await owner.ask('readmit', { principal, need });
   };
   const revocations = new RevocationWatch(clock, readmit);
+  const tokenCache = new TokenCache({
+    admit: (caller, need) => owner.ask<Principal>('pass', { caller, need }),
+    generation: () => Atomics.load(numbers.credentialGeneration, 0),
+    clock,
+  });
   const authorizer: Authorizer = {
     readmit,
     watch: (principal, need, end) => revocations.watch(principal, need, end),
     isOpen: () => !hasAccounts(),
-    admit: (caller, need) => (hasAccounts() ? owner.ask<Principal>('pass', { caller, need }) : everybody),
+    admit: (caller, need) => (hasAccounts() ? tokenCache.admit(caller, need) : everybody),
   };
   const laneDeps = {
     ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },

@@ -4,6 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { openGate } from '../../../src/api/auth/authorizer.js';
+import { everybody } from '../../../src/api/auth/principal.js';
 import type { Call } from '../../../src/api/common/call-log.js';
 import type { ServingStatus } from '../../../src/api/common/serving-state.js';
 import { httpHandler } from '../../../src/api/http/http-handler.js';
@@ -38,14 +39,14 @@ let ports: ProtocolListener[];
 let numbers: number[];
 let shortAnswers: number;
 
-async function open(corsOrigins: readonly string[] = []): Promise<void> {
+async function open(corsOrigins: readonly string[] = [], authorizer = openGate): Promise<void> {
   store = await ReadyStore.of(blob);
   serving = { status: 'serving' };
   [calls, shortAnswers] = [[], 0];
   const http = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: openGate,
+    authorizer,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -188,6 +189,26 @@ describe('the answer is the same', () => {
     const told = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
     expect(told.slice(0, calls.length / 2)).toEqual(told.slice(calls.length / 2));
   });
+});
+
+it('records the account of a token, and a refusal once, as the general handler does', async () => {
+  await open([], {
+    ...openGate,
+    isOpen: () => false,
+    async admit({ authorization }) {
+      if (authorization === 'Bearer good') return { ...everybody, name: 'ann' };
+      throw new CairnError('unauthenticated', 'invalid token');
+    },
+  });
+  const pieces = ['good', 'good', 'bad'].map(
+    (token) => `${line}host: localhost\r\nauthorization: Bearer ${token}\r\n\r\n`,
+  );
+  expect(await answersTo(numbers[0]!, pieces)).toEqual(await answersTo(numbers[1]!, pieces));
+  expect(shortAnswers).toBe(2);
+  await expect.poll(() => calls.length).toBe(8);
+  const records = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
+  expect(records.slice(0, 4)).toEqual(records.slice(4));
+  expect(records[0]).toMatchObject({ account: 'ann', code: 'ok' });
 });
 
 it('answers a client that says nothing more, and closes', async () => {

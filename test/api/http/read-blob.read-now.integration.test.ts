@@ -25,17 +25,15 @@ const path = `/blobs/${hashHex(hash)}`;
 let store: ReadyStore;
 let server: Server;
 let port: number;
-let isOpen: boolean;
 let calls: Call[];
 
 beforeEach(async () => {
   store = await ReadyStore.of(blob);
-  isOpen = true;
   calls = [];
   const face = httpHandler({
     store,
     outboards: new Outboards(store),
-    authorizer: { ...openGate, isOpen: () => isOpen },
+    authorizer: openGate,
     ...streamMemory(),
     random: systemRandom,
     logger: { error: () => {}, warn: () => {} },
@@ -60,33 +58,32 @@ async function answerTo(asked: Asked, at: string) {
 }
 
 describe('the answer is the same', () => {
-  it.each<Asked & { name: string; at?: string; isShort: boolean }>([
-    { name: 'to a plain request', isShort: true },
-    { name: 'whatever else is accepted', headers: { accept: 'text/html, */*;q=0.1' }, isShort: true },
-    { name: 'to HEAD', method: 'HEAD', isShort: false },
-    { name: 'to a request with a query', at: `${path}?a`, isShort: false },
-    { name: 'in another spelling', at: `/blobs/${formatHash(hash)}`, isShort: false },
-    { name: 'for an absent blob', at: `/blobs/${'0'.repeat(64)}`, isShort: false },
-    { name: 'for a range', headers: { range: 'bytes=3-9' }, isShort: false },
-    { name: 'when the client has it', headers: { 'if-none-match': `"${formatHash(hash)}"` }, isShort: false },
-    { name: 'when a condition fails', headers: { 'if-match': '"other"' }, isShort: false },
-    { name: 'as a slice', headers: { accept: sliceType.toUpperCase() }, isShort: false },
-    { name: 'to a request with a body', headers: { 'content-length': '4' }, body: Buffer.from('why?'), isShort: false },
-  ])('$name', async ({ name: _name, at = path, isShort, ...asked }) => {
+  it.each<Asked & { name: string; at?: string; isReadNow: boolean }>([
+    { name: 'to a plain request', isReadNow: true },
+    { name: 'whatever else is accepted', headers: { accept: 'text/html, */*;q=0.1' }, isReadNow: true },
+    { name: 'to HEAD', method: 'HEAD', isReadNow: false },
+    { name: 'to a request with a query', at: `${path}?a`, isReadNow: true },
+    { name: 'in another spelling', at: `/blobs/${formatHash(hash)}`, isReadNow: true },
+    { name: 'for an absent blob', at: `/blobs/${'0'.repeat(64)}`, isReadNow: false },
+    { name: 'for a range', headers: { range: 'bytes=3-9' }, isReadNow: false },
+    { name: 'when the client has it', headers: { 'if-none-match': `"${formatHash(hash)}"` }, isReadNow: false },
+    { name: 'when a condition fails', headers: { 'if-match': '"other"' }, isReadNow: false },
+    { name: 'as a slice', headers: { accept: sliceType.toUpperCase() }, isReadNow: false },
+    {
+      name: 'to a request with a body',
+      headers: { 'content-length': '4' },
+      body: Buffer.from('why?'),
+      isReadNow: false,
+    },
+  ])('$name', async ({ name: _name, at = path, isReadNow, ...asked }) => {
     const answer = await answerTo(asked, at);
-    expect(store.readsNow).toBe(isShort ? 1 : 0);
+    expect(store.readsNow).toBe(isReadNow ? 1 : 0);
     store.isReady = false;
     expect(await answerTo(asked, at)).toEqual(answer);
     await expect.poll(() => calls.length).toBe(2);
     const [first, second] = calls.map((call) => ({ ...call, peer: '', milliseconds: 0 }));
     expect(first).toEqual(second);
   });
-});
-
-it('asks who calls where there are accounts', async () => {
-  isOpen = false;
-  await answerTo({}, path);
-  expect(store.readsNow).toBe(0);
 });
 
 it('records what a client did not take', async () => {

@@ -1,0 +1,60 @@
+// A worker's cache of verified bearer tokens, which saves a call to the main thread per request. It mirrors the cache of the
+// main thread's `Authenticator`: an entry expires when the original does, and all entries are void as soon as the
+// authenticator reports any change. Refusals, passwords and certificates are never cached here.
+
+import type { Clock } from '../../base/clock.js';
+import { limits } from '../../base/limits.js';
+import type { Caller } from './credentials.js';
+import { authorize, type Permission, type Principal } from './principal.js';
+
+export interface TokenCacheDeps {
+  /** Calls `Authorizer.admit` in the main thread. */
+  admit(caller: Caller, permission: Permission): Promise<Principal>;
+  /** A counter in shared memory that the authenticator's `onInvalidate` increments. */
+  generation(): number;
+  readonly clock: Pick<Clock, 'now'>;
+}
+
+interface Entry {
+  readonly principal: Principal;
+  readonly generation: number;
+  readonly expiresAt: number;
+}
+
+export class TokenCache {
+  readonly #deps: TokenCacheDeps;
+  /** By Authorization header, oldest first. */
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(deps: TokenCacheDeps) {
+    this.#deps = deps;
+  }
+
+  /** Same contract as `Authorizer.admit` on a server with accounts. Synchronous on a cache hit. */
+  admit(caller: Caller, permission: Permission): Principal | Promise<Principal> {
+    const { admit, generation, clock } = this.#deps;
+    const { authorization = '' } = caller;
+    if (permission === 'public' || !/^bearer /i.test(authorization)) return admit(caller, permission);
+    // Read before the call, so that a change during the call voids its result.
+    const current = generation();
+    const entry = this.#entries.get(authorization);
+    if (entry?.generation === current && clock.now() < entry.expiresAt) {
+      authorize(entry.principal, permission);
+      return entry.principal;
+    }
+    this.#entries.delete(authorization);
+    return admit(caller, permission).then((principal) => {
+      const { cachedUntil: expiresAt } = principal;
+      if (expiresAt !== undefined) this.#add(authorization, { principal, generation: current, expiresAt });
+      return principal;
+    });
+  }
+
+  #add(authorization: string, entry: Entry): void {
+    if (this.#entries.size >= limits.credentialsRememberedCountMax) {
+      const [oldest] = this.#entries.keys();
+      this.#entries.delete(oldest!);
+    }
+    this.#entries.set(authorization, entry);
+  }
+}

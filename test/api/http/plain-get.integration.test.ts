@@ -1,0 +1,130 @@
+// The fast path of `GET /blobs` on a real server with accounts. The server's Node parser has a header limit below that of the
+// fast path, so a padded request gets 200 only from the fast path, and 431 from Node.
+
+import { mkdtemp, rm } from 'node:fs/promises';
+import { Agent, get, type IncomingMessage } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { hashHex } from '../../../src/base/digest.js';
+import { connect } from '../../../src/client/client.js';
+import { digestBlob } from '../../../src/lib/blake3/hasher.js';
+import { password } from '../../support/accounts.js';
+import { type CairnServerProcess, startCairnServer } from '../../support/cairn-process.js';
+import { seededRandom } from '../../support/random.js';
+
+const blob = Buffer.from(seededRandom(7).bytes(3000));
+const path = `/blobs/${hashHex(digestBlob(blob).hash)}`;
+const padding = { 'x-padding': 'a'.repeat(1400) };
+const range = { range: 'bytes=0-9' };
+const basic = `Basic ${btoa(`root:${password}`)}`;
+
+describe.each([0, 2])('with %i workers', (workers) => {
+  let directory: string;
+  let server: CairnServerProcess;
+  let admin: ReturnType<typeof connect>;
+  let accounts: Awaited<ReturnType<typeof admin.accounts>>;
+  const agents: Agent[] = [];
+
+  beforeAll(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'cairn-plain-get-'));
+    const env = { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --max-http-header-size=1400` };
+    server = await startCairnServer(['--data', directory, '--workers', `${workers}`], { ownProcess: true, env });
+    await fetch(server.url + path, { method: 'PUT', body: blob });
+    admin = connect(server.url, { user: 'root', password });
+    accounts = await admin.accounts();
+    await accounts.addAccount({ name: 'root', roles: ['admin'], password });
+  });
+  afterEach(() => {
+    for (const agent of agents.splice(0)) agent.destroy();
+  });
+  afterAll(async () => {
+    admin.close();
+    await server.stop('SIGKILL');
+    await rm(directory, { recursive: true, force: true });
+  });
+
+  /** Returns a function that sends GETs over one kept-alive connection. */
+  function connection() {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    agents.push(agent);
+    return async (authorization: string | undefined, more: Record<string, string> = {}) => {
+      const request = get(server.url + path, { agent, headers: { ...(authorization && { authorization }), ...more } });
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request.on('response', resolve).on('error', reject);
+      });
+      const headers = { ...response.headers, date: '' };
+      return { status: response.statusCode, headers, body: await buffer(response), isReused: request.reusedSocket };
+    };
+  }
+
+  async function newToken(options: Parameters<typeof accounts.createToken>[0] = {}) {
+    const { id, token } = await accounts.createToken(options);
+    return { id, header: `Bearer ${token}` };
+  }
+
+  /** Connections, enough to reach every worker, on which the fast path has just served this token a range. */
+  async function servedConnections(header: string) {
+    const connections = Array.from({ length: 4 }, connection);
+    for (const send of [...connections, ...connections]) {
+      expect((await send(header, { ...padding, ...range })).status).toBe(206);
+    }
+    return connections;
+  }
+
+  it.each([{}, { range: 'bytes=10-99' }])('serves a valid token as the general handler does: %j', async (more) => {
+    const { header } = await newToken({ operations: ['read'] });
+    // A whole blob takes the fast path only while the store's synchronous reads are quick.
+    const fast = await vi.waitFor(async () => {
+      await connection()(header);
+      const response = await connection()(header, { ...more, ...padding });
+      expect(response.status).not.toBe(431);
+      return response;
+    }, 30_000);
+    expect(fast).toEqual(await connection()(basic, more));
+    expect(fast.body).toEqual('range' in more ? blob.subarray(10, 100) : blob);
+    expect(fast.headers).toHaveProperty('cache-control', expect.stringMatching(/^private,/));
+  });
+
+  it('leaves passwords to the general handler', async () => {
+    expect((await connection()(basic, { ...padding, ...range })).status).toBe(431);
+  });
+
+  it.each<{ name: string; header(): Promise<string | undefined>; status: number }>([
+    { name: 'no token', header: async () => undefined, status: 401 },
+    { name: 'a token with a wrong signature', header: async () => `${(await newToken()).header}AAAA`, status: 401 },
+    { name: 'a write-only token', header: async () => (await newToken({ operations: ['write'] })).header, status: 403 },
+  ])('refuses $name, also after a valid token on the same connection', async ({ header, status }) => {
+    const refused = await header();
+    expect((await connection()(refused)).status).toBe(status);
+    for (const send of await servedConnections((await newToken()).header)) {
+      expect(await send(refused, range)).toMatchObject({ status, isReused: true });
+    }
+  });
+
+  it('refuses a write-only token that an upload has put into the cache', async () => {
+    const { header } = await newToken({ operations: ['write'] });
+    for (let count = 0; count < 4; count++) {
+      const headers = { authorization: header, connection: 'close' };
+      expect((await fetch(server.url + path, { method: 'PUT', body: blob, headers })).status).toBe(200);
+    }
+    for (let count = 0; count < 4; count++) expect((await connection()(header, range)).status).toBe(403);
+  });
+
+  it.each<{ name: string; seconds?: number; end(account: string, id: string): Promise<unknown> }>([
+    { name: 'its revocation', end: (account, id) => accounts.revokeToken(account, id) },
+    { name: 'its expiry', seconds: 3, end: () => sleep(3000) },
+    { name: 'the deletion of its account', end: (account) => accounts.removeAccount(account) },
+    { name: 'a key rotation', end: () => accounts.rotateKey(0) },
+  ])('refuses a token on kept-alive connections immediately after $name', async ({ name, seconds, end }) => {
+    const account = name.replaceAll(' ', '-');
+    await accounts.addAccount({ name: account, roles: ['reader'], password });
+    const { id, header } = await newToken({ account, seconds });
+    const connections = await servedConnections(header);
+    await end(account, id);
+    for (const send of connections) expect(await send(header, range)).toMatchObject({ status: 401, isReused: true });
+    expect((await connection()(header)).status).toBe(401);
+  });
+});
