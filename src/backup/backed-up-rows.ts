@@ -1,5 +1,5 @@
-// Which rows of the metadata are backed up: those of every kind of data, and the identity of the cluster. The state of servers means
-// nothing elsewhere; logins and tokens are part of it.
+// Selects the metadata rows that a backup contains: those of every data kind, plus the cluster's identity. Server
+// state, which includes logins and tokens, is meaningless elsewhere and is skipped.
 
 import { CairnError } from '../base/errors.js';
 import { allRows } from '../meta/all-rows.js';
@@ -9,19 +9,19 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { backupCountKey } from './backup-count.js';
 import type { MetadataRow } from './metadata-pages.js';
 
-/** The cluster's name, how many replicas it keeps, and how often it was backed up. */
-const ofCluster = ['cluster/id', 'cluster/settings', backupCountKey];
+/** The cluster's name, replication factor and backup counter. */
+const clusterKeys = ['cluster/id', 'cluster/settings', backupCountKey];
 
-/** In order, as they were at one revision. */
+/** Yields the rows in key order, as of one revision. */
 export async function* backedUpRows(
   kinds: DataKinds,
   kv: Pick<KvStore, 'range'>,
   revision: number,
 ): AsyncGenerator<MetadataRow> {
   for await (const row of allRows(kv, revision)) {
-    if (kinds.ofRow(row.key) === undefined && !ofCluster.includes(keyName(row.key))) continue;
+    if (kinds.ofRow(row.key) === undefined && !clusterKeys.includes(keyName(row.key))) continue;
     if (row.value.length === 0 && isOfAccounts(row.key)) {
-      throw new CairnError('unimplemented', 'the server runs a release that gives away no accounts: upgrade it first');
+      throw new CairnError('unimplemented', "the server's release cannot export accounts: upgrade the server first");
     }
     yield row;
   }

@@ -1,5 +1,6 @@
-// Notices a server that has gone back in time as a whole, which it cannot notice by itself. Its metadata counts the backups that were
-// begun, and each backup contains that count. A server with a lower count than the newest backup lacks what that backup may have.
+// Detects a server whose entire state was rolled back, which the server cannot detect itself. Its metadata counts the
+// backups started, and each snapshot contains that counter. A server whose counter is below that of the newest snapshot
+// may lack data that the snapshot has.
 
 import { CairnError } from '../base/errors.js';
 import { keyText, textKey } from '../meta/keys.js';
@@ -9,18 +10,18 @@ import { BackupSnapshot } from './snapshot.js';
 
 export const backupCountKey = 'retain/backups-count';
 
-/** Returns the number of the newest backup if the server is older than that. Then counts the backup that begins. */
+/** Increments the server's counter. Returns the newest snapshot's number if the server's state is older than it. */
 export async function countBackup(
   server: Pick<KvStore, 'get' | 'txn'>,
-  place: BackupRepository,
+  repository: BackupRepository,
 ): Promise<number | undefined> {
   const own = await countIn(server);
-  const { value: newest } = await place.list().next();
-  // A damaged backup and a full disk are reported by the backup itself, and must not prevent it.
+  const { value: newest } = await repository.list().next();
+  // The backup itself reports a damaged snapshot or a full disk. Neither may stop it here.
   const ignore = (error: unknown) => (error instanceof CairnError ? undefined : Promise.reject(error));
   const stored =
     newest &&
-    (await BackupSnapshot.open(place.store, newest)
+    (await BackupSnapshot.open(repository.store, newest)
       .then(({ rows }) => countIn(rows))
       .catch(ignore));
   const value = textKey(String(own.count + 1));

@@ -1,4 +1,4 @@
-// Stores small blobs that were just made, many together.
+// Batches writes of small, newly created blobs.
 
 import type { BlobStore, NamedBlob } from '../base/blob-store.js';
 import type { Digest } from '../base/digest.js';
@@ -6,7 +6,7 @@ import { limits } from '../base/limits.js';
 import { digestBlob } from '../lib/blake3/hasher.js';
 import { storeAll } from './copy-blobs.js';
 
-export class BlobGatherer {
+export class BlobBatcher {
   readonly #store: Pick<BlobStore, 'writeMany'>;
   #blobs: NamedBlob[] = [];
   #bytes = 0;
@@ -15,7 +15,7 @@ export class BlobGatherer {
     this.#store = store;
   }
 
-  /** The bytes must not change any more. They are stored once `finish` has resolved. */
+  /** The caller must not modify `bytes` afterwards. The blob is stored once `finish` resolves. */
   async add(bytes: Uint8Array, digest: Digest = digestBlob(bytes)): Promise<Digest> {
     this.#blobs.push({ digest, bytes });
     this.#bytes += bytes.length;

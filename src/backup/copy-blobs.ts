@@ -1,5 +1,5 @@
-// Copies blobs from one store to another, small ones together, and passes over those that are there. Whoever stores them checks
-// their bytes against their digests. A blob that cannot be read where it comes from does not hold up the others.
+// Copies blobs between stores, batching small ones and skipping those that the destination has. The destination
+// verifies each blob against its digest. An unreadable source blob is reported and does not stop the copy.
 
 import { allDone } from '../base/async/all-done.js';
 import { refuseWhenCanceled } from '../base/async/interruptible.js';
@@ -11,11 +11,11 @@ import { CairnError, type ErrorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { HashSet } from '../store/gc/hash-set.js';
 
-/** Undefined: the blob is missing. An error: it is there, and cannot be read. */
+/** Why a blob could not be read: undefined if it is missing, otherwise the read error. */
 type Loss = CairnError | undefined;
 
 export interface BlobReader {
-  /** For each digest, in order, the blob's bytes, or why there are none. Together they have at most `batchReadBytesMax`. */
+  /** Returns the bytes or the `Loss` of each blob, in order. The sizes must total at most `batchReadBytesMax`. */
   readSmall(digests: readonly Digest[]): Promise<(Uint8Array | Loss)[]>;
   read(digest: Digest): AsyncIterable<Uint8Array>;
 }
@@ -23,12 +23,11 @@ export interface BlobReader {
 export interface CopyDeps {
   readonly from: BlobReader;
   readonly to: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
-  /** Copies become parts. Otherwise they are kept for their own sake. */
+  /** Stores the blobs as collectable rather than standalone. */
   readonly collectable: true | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Told of all blobs as they are looked at, and of those that were copied. */
   readonly progress: CopyProgress;
-  /** Told of each blob that is lacking, and could not be copied. */
+  /** Called for each blob that the destination lacks and the source cannot supply. */
   readonly onLost: (blob: Digest, loss: Loss) => void;
 }
 
@@ -37,7 +36,7 @@ export interface CopyProgress {
   advance(bytes: number): void;
 }
 
-/** What was lacking. */
+/** The blobs that the destination lacked. */
 export interface Copied {
   readonly blobs: number;
   readonly bytes: number;
@@ -55,7 +54,7 @@ export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> |
         total.bytes += bytes;
       }
     } catch (error) {
-      // The others find no more to do.
+      // Ends the shared iterator, so that the other workers stop too.
       await batches.return(undefined);
       throw error;
     }
@@ -64,15 +63,15 @@ export async function copyBlobs(deps: CopyDeps, digests: AsyncIterable<Digest> |
   return total;
 }
 
-/** Passes the digests on, and adds each to `hashes`. */
-export async function* noting(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
+/** Yields the digests unchanged, adding each hash to `hashes`. */
+export async function* addingTo(digests: AsyncIterable<Digest>, hashes: HashSet): AsyncGenerator<Digest> {
   for await (const digest of digests) {
     hashes.add(digest.hash);
     yield digest;
   }
 }
 
-/** Stores blobs that are in memory. Fails as the first of them does that fails. */
+/** Writes in-memory blobs in one batch, and throws the first error among the results. */
 export async function storeAll(
   store: Pick<BlobStore, 'writeMany'>,
   blobs: readonly NamedBlob[],
@@ -81,11 +80,10 @@ export async function storeAll(
   for (const outcome of await store.writeMany(blobs, { collectable })) if (outcome instanceof CairnError) throw outcome;
 }
 
-/** Reads from a store. */
 export function readerOf(store: Pick<BlobStore, 'open'>): BlobReader {
   async function* read({ hash }: Digest) {
     const handle = await store.open(hash);
-    if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
+    if (handle === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
     try {
       yield* blobPieces(handle);
     } finally {
@@ -100,7 +98,7 @@ export function readerOf(store: Pick<BlobStore, 'open'>): BlobReader {
   return { read, readSmall: (digests) => allDone(digests.map((digest) => readOne(digest).catch(lossIn))) };
 }
 
-/** A blob that is larger than `batchReadBytesMax` is alone in its batch. */
+/** A blob larger than `batchReadBytesMax` gets a batch of its own. */
 async function* batchesOf(digests: AsyncIterable<Digest> | Iterable<Digest>): AsyncGenerator<Digest[], undefined> {
   let batch: Digest[] = [];
   let bytes = 0;
@@ -131,7 +129,7 @@ async function copyBatch(deps: CopyDeps, batch: readonly Digest[]): Promise<Copi
     await copyLarge(deps, missing[0]!);
   } else {
     const blobs: NamedBlob[] = [];
-    for (const [index, read] of (await readTogether(from, missing)).entries()) {
+    for (const [index, read] of (await readBatch(from, missing)).entries()) {
       const digest = missing[index]!;
       if (read instanceof Uint8Array) blobs.push({ digest, bytes: read });
       else onLost(digest, read);
@@ -153,14 +151,14 @@ async function copyLarge({ from, to, collectable, signal, onLost }: CopyDeps, di
     }
   }
   await to.write(read(), { expect: digest, collectable, signal }).catch((error: unknown) => {
-    // What the other store says of its own disk is no loss.
+    // Only a read error means that the blob is lost. An error of the destination fails the copy.
     if (failed === undefined) throw error;
     onLost(digest, lossIn(failed.error));
   });
 }
 
-/** One that cannot be read may spoil the answer for all. Then each is asked for by itself. */
-async function readTogether(from: BlobReader, digests: readonly Digest[]): Promise<(Uint8Array | Loss)[]> {
+/** One unreadable blob can fail a whole batch read, so a failed batch is retried blob by blob. */
+async function readBatch(from: BlobReader, digests: readonly Digest[]): Promise<(Uint8Array | Loss)[]> {
   if (digests.length === 0) return [];
   try {
     return await from.readSmall(digests);
@@ -168,19 +166,19 @@ async function readTogether(from: BlobReader, digests: readonly Digest[]): Promi
     const loss = lossIn(error);
     if (digests.length === 1) return [loss];
     const found: (Uint8Array | Loss)[] = [];
-    // A server that has noticed the damage takes the blob for missing from then on.
-    for (const digest of digests) found.push((await readTogether(from, [digest]))[0] ?? loss);
+    // Once a server has detected the damage, it reports the blob as missing, so keep the first error.
+    for (const digest of digests) found.push((await readBatch(from, [digest]))[0] ?? loss);
     return found;
   }
 }
 
-/** What a server says of a blob that its disk cannot read comes as `internal` from a batch. */
-const ofBlobs: readonly ErrorCode[] = ['corrupt', 'storage', 'internal'];
+/** Includes `internal`, which is how a batch read reports a disk error on the server. */
+const blobErrorCodes: readonly ErrorCode[] = ['corrupt', 'storage', 'internal'];
 
-/** Throws errors that say nothing about the blob. */
+/** Rethrows errors that are not about the blob. */
 function lossIn(error: unknown): Loss {
   if (!(error instanceof CairnError)) throw error;
   if (error.code === 'not_found') return undefined;
-  if (ofBlobs.includes(error.code)) return error;
+  if (blobErrorCodes.includes(error.code)) return error;
   throw error;
 }

@@ -1,10 +1,10 @@
-// Names what a restore or a move could not give to a running server.
+// Reports the items that a restore or a move could not transfer to a running server.
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { DataKinds, StoreView } from '../store/gc/data-kind.js';
 
-/** One error for each kind that stays with its server, and of which `from` has items that `to` lacks. */
+/** Returns one error for each `staysWithServer` kind of which `from` has items that `to` lacks. */
 export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreView): Promise<CairnError[]> {
   const errors: CairnError[] = [];
   for (const kind of kinds.all.filter(({ staysWithServer }) => staysWithServer)) {
@@ -12,14 +12,14 @@ export async function findLeftOut(kinds: DataKinds, from: StoreView, to: StoreVi
     for await (const name of kind.list(from)) missing.add(name);
     if (missing.size > 0) for await (const name of kind.list(to)) missing.delete(name);
     if (missing.size === 0) continue;
-    const advice = `add them there, or accept that with --without-${kind.name}s`;
+    const advice = `add them on that server, or skip them with --without-${kind.name}s`;
     const message = `a running server keeps its own ${kind.name}s, so these were left out: ${someOf([...missing])}; ${advice}`;
     errors.push(new CairnError('failed_precondition', message));
   }
   return errors;
 }
 
-/** The first names, and how many follow. */
+/** Joins the first `backupNamedCountMax` names, and counts the rest. */
 export function someOf(names: readonly string[]): string {
   const more = names.length - limits.backupNamedCountMax;
   return names.slice(0, limits.backupNamedCountMax).join(', ') + (more > 0 ? ` and ${more} more` : '');

@@ -1,5 +1,5 @@
-// The rows of the metadata as blobs, each of many rows in order. Where a page ends depends on keys alone, so that a changed row
-// changes one page. docs/FORMATS.md, "Backups", has the bytes.
+// Packs sorted metadata rows into page blobs. Page boundaries are chosen by a hash of the key, as in content-defined
+// chunking, so changing a row rewrites only its page. Format: docs/reference/formats.md, "Backups".
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -12,7 +12,7 @@ export interface MetadataRow {
 
 const lengthsBytes = 8;
 
-/** `rows` come in order of their keys. */
+/** `rows` must be sorted by key. */
 export async function* pagesOf(rows: AsyncIterable<MetadataRow>): AsyncGenerator<MetadataRow[]> {
   let page: MetadataRow[] = [];
   let bytes = 0;
@@ -41,13 +41,13 @@ export function encodePage(rows: readonly MetadataRow[]): Uint8Array {
   );
 }
 
-/** Throws `corrupt` for bytes that `encodePage` did not make. */
+/** Throws `corrupt` if the page is truncated. */
 export function decodePage(bytes: Uint8Array): MetadataRow[] {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const rows: MetadataRow[] = [];
   let at = 0;
   const take = (length: number) => {
-    if (at + length > buffer.length) throw new CairnError('corrupt', 'a page of metadata ends in the middle of a row');
+    if (at + length > buffer.length) throw new CairnError('corrupt', 'metadata page ends in the middle of a row');
     at += length;
     return new Uint8Array(bytes.subarray(at - length, at));
   };

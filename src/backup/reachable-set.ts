@@ -1,4 +1,5 @@
-// All that the roots of some metadata need, at one moment at which nothing changes: neither the metadata nor the blobs.
+// The mark phase of mark and sweep: finds every blob that is reachable from the GC roots in some metadata. Neither the
+// metadata nor the blobs may change while it runs.
 
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, emptyDigest, formatHash, hashesEqual } from '../base/digest.js';
@@ -9,26 +10,25 @@ import { HashSet } from '../store/gc/hash-set.js';
 import type { Marks, Root } from '../store/gc/root.js';
 import { rootRows } from '../store/gc/root-rows.js';
 
-export interface NeededSetDeps {
+export interface ReachableSetDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly kv: Pick<KvStore, 'get' | 'range'>;
   readonly kinds: DataKinds;
-  /** The blobs that there are. */
   readonly present: Pick<HashSet, 'has'>;
-  /** Told of a root that lacks something. Others that need the same are passed over. */
-  onLack(lack: Lack): void;
+  /** Called for an incomplete root. A missing blob is reported only for the first root that references it. */
+  onIncomplete(lack: IncompleteRoot): void;
 }
 
-export interface Lack {
+export interface IncompleteRoot {
   readonly root: Root;
-  /** One of those that are missing; undefined if a list of blobs makes no sense. */
+  /** One of the missing blobs; undefined if none is missing but a node (a list of blobs) is unreadable. */
   readonly blob: BlobHash | undefined;
-  /** A list of blobs cannot be read, so that the root may need any blob. */
-  readonly mayNeedAny: boolean;
+  /** A node is unreadable, so the root may reference any blob. */
+  readonly isUnreadable: boolean;
 }
 
-export async function findNeeded({ store, kv, kinds, present, onLack }: NeededSetDeps): Promise<HashSet> {
-  const needed = new HashSet();
+export async function findReachable({ store, kv, kinds, present, onIncomplete }: ReachableSetDeps): Promise<HashSet> {
+  const reachable = new HashSet();
   const nodes = new HashSet();
   const mark = async (root: Root) => {
     let lacking: BlobHash | undefined;
@@ -40,22 +40,22 @@ export async function findNeeded({ store, kv, kinds, present, onLack }: NeededSe
         return true;
       },
       add(blob) {
-        if (needed.has(blob) || hashesEqual(blob, emptyDigest.hash)) return;
-        needed.add(blob);
+        if (reachable.has(blob) || hashesEqual(blob, emptyDigest.hash)) return;
+        reachable.add(blob);
         if (!present.has(blob)) lacking ??= blob;
       },
     };
     const isWhole = await root.mark(marks);
-    if (lacking !== undefined || !isWhole) onLack({ root, blob: lacking, mayNeedAny: !isWhole });
+    if (lacking !== undefined || !isWhole) onIncomplete({ root, blob: lacking, isUnreadable: !isWhole });
   };
   for (const kind of kinds.roots({ store, kv })) {
     for await (const items of rootRows(kv, kind.prefix)) await Promise.all(items.map((item) => mark(kind.root(item))));
   }
-  return needed;
+  return reachable;
 }
 
-/** `outcome` continues a sentence about the root. */
-export async function describeLack({ root, blob }: Lack, outcome: string): Promise<CairnError> {
-  const lost = blob === undefined ? 'its list of blobs makes no sense' : `${formatHash(blob)} is missing or damaged`;
+/** `outcome` is the predicate of a sentence whose subject is the root, such as "cannot be restored". */
+export async function describeIncomplete({ root, blob }: IncompleteRoot, outcome: string): Promise<CairnError> {
+  const lost = blob === undefined ? 'its list of blobs is unreadable' : `${formatHash(blob)} is missing or damaged`;
   return new CairnError('corrupt', `${await root.describe(blob ?? emptyDigest.hash)} ${outcome}: ${lost}`);
 }

@@ -1,4 +1,5 @@
-// Where backups are: a store that has nothing else, in which they are the versions of one name. One process uses it at a time.
+// A backup repository: a dedicated store in which each snapshot is a version of one named tree. Only one process may
+// use a repository at a time.
 
 import type { BlobStore, ListOptions } from '../base/blob-store.js';
 import type { Clock } from '../base/clock.js';
@@ -16,31 +17,30 @@ import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
 import type { Retention } from '../store/gc/retaining-store.js';
 import type { Root } from '../store/gc/root.js';
-import { type CopyProgress, noting } from './copy-blobs.js';
+import { addingTo, type CopyProgress } from './copy-blobs.js';
 import { someOf } from './left-out.js';
-import { describeLack, findNeeded, type Lack } from './reachable-set.js';
+import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import { allBlobs } from './snapshot.js';
 import { type VerifyDeps, verifyBlobs } from './verify-blobs.js';
 
-/** The name that all backups of a place have. */
+/** The tree name whose versions are the snapshots. */
 const backupName = 'backup';
 const ownerKey = textKey('backup/of');
-/** Exists from the beginning of a backup until its prune is over. */
+/** Exists from the start of a backup until its prune has finished. */
 const unfinishedKey = textKey('backup/unfinished');
-/** Has the number of a backup that is newer than a later one. While it exists, nothing is pruned. */
+/** Holds the number of a snapshot taken before the server was rolled back. Nothing is pruned while it exists. */
 const newerKey = textKey('backup/newer');
 
-/** What backups are kept in. */
 export interface RepositoryStore {
   readonly store: BlobStore;
   readonly kv: KvStore;
-  /** The blobs that are known to be damaged, which `store.list` leaves out; undefined where none are recorded. */
+  /** Lists the blobs known to be damaged, which `store.list` omits. Absent if the store does not record damage. */
   listDamaged?(options: ListOptions): Promise<Digest[]>;
-  /** Reading it costs money. */
+  /** Reads cost money, so `verifySome` skips them. */
   readonly isRemote?: true;
-  /** It was made for backups, so that whatever it has is of one, also if that was broken off. */
+  /** The store was created as a repository, so all its blobs belong to backups, possibly interrupted ones. */
   readonly isForBackups?: true;
-  /** Gives back the space of what was deleted. */
+  /** Reclaims the space of deleted blobs. */
   compact(): Promise<void>;
   close(): Promise<void>;
 }
@@ -55,18 +55,18 @@ export class BackupRepository {
   readonly store: BlobStore;
   readonly #deps: BackupRepositoryDeps;
   readonly #names: TreeNames;
-  /** An earlier run was interrupted, and may have left blobs that no backup needs. */
-  #hasLeftovers = false;
+  /** An earlier run was interrupted and may have left blobs that no snapshot references. */
+  #hasOrphans = false;
 
   private constructor(deps: BackupRepositoryDeps) {
     const { kv } = deps;
     this.store = deps.store;
     this.#deps = deps;
-    // Nobody else stores or deletes anything here.
+    // No GC barrier is needed, because this process is the only writer and the only collector.
     const retention: Retention = {
       deletedCount: 0,
-      async commitRoot(look, store) {
-        await look();
+      async commitRoot(checkBlobs, store) {
+        await checkBlobs();
         return store(kv);
       },
       hold: () => () => {},
@@ -75,12 +75,15 @@ export class BackupRepository {
     this.#names = new TreeNames({ ...deps, retention });
   }
 
-  /** Closes what it was given if it fails: with `failed_precondition` when the store has other things than backups. */
+  /** Throws `failed_precondition` if the store holds other data than backups. Closes `deps` on any failure. */
   static async open(deps: BackupRepositoryDeps): Promise<BackupRepository> {
     try {
       const isKnown = deps.isForBackups || (await deps.kv.get(ownerKey)) !== undefined;
       if (!isKnown && (await deps.store.usage()).blobs > 0) {
-        throw new CairnError('failed_precondition', 'it has blobs of its own, and no backups: name another place');
+        throw new CairnError(
+          'failed_precondition',
+          'it contains blobs but is not a backup repository: choose another location',
+        );
       }
       return new BackupRepository(deps);
     } catch (error) {
@@ -89,7 +92,7 @@ export class BackupRepository {
     }
   }
 
-  /** `failed_precondition` if the place has the backups of another cluster. */
+  /** Binds the repository to `cluster`. Throws `failed_precondition` if it is bound to another one. */
   async belongTo(cluster: string): Promise<void> {
     const { kv } = this.#deps;
     const found = await kv.get(ownerKey);
@@ -98,19 +101,19 @@ export class BackupRepository {
     if (owner !== undefined) {
       throw new CairnError(
         'failed_precondition',
-        `it has the backups of ${owner}, and not of ${cluster}: name another place`,
+        `it holds the backups of ${owner}, not of ${cluster}: choose another repository`,
       );
     }
     await kv.txn({ success: [{ kind: 'put', key: ownerKey, value: encodeJsonRow({ version: 1, cluster }) }] });
   }
 
-  /** The number of a backup that has what later ones lack, because the server has gone back in time. */
+  /** The number of a snapshot with data that later snapshots lack, because the server was rolled back. */
   async newerBackup(): Promise<number | undefined> {
     const row = await this.#deps.kv.get(newerKey);
     return row && Number(Buffer.from(row.value).toString());
   }
 
-  /** Undefined lifts the mark. */
+  /** Pass undefined to clear the mark. */
   async markNewer(version: number | undefined): Promise<void> {
     const operation =
       version === undefined
@@ -119,20 +122,20 @@ export class BackupRepository {
     await this.#deps.kv.txn({ success: [operation] });
   }
 
-  /** To be called before blobs are copied. */
+  /** Call before copying blobs. */
   async begin(): Promise<void> {
     const { kv } = this.#deps;
-    this.#hasLeftovers = (await kv.get(unfinishedKey)) !== undefined;
-    if (!this.#hasLeftovers) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
+    this.#hasOrphans = (await kv.get(unfinishedKey)) !== undefined;
+    if (!this.#hasOrphans) await kv.txn({ success: [{ kind: 'put', key: unfinishedKey, value: new Uint8Array(0) }] });
   }
 
-  /** To be called after the backup was added, and older ones were pruned. Deletes what interrupted runs have left. */
+  /** Call after adding the snapshot and pruning. Deletes the orphans of interrupted runs. */
   async finish(): Promise<void> {
-    if (this.#hasLeftovers) await this.deleteOrphans();
+    if (this.#hasOrphans) await this.deleteOrphans();
     await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: unfinishedKey } }] });
   }
 
-  /** Deletes the blobs that no backup needs, and returns how many. None while a damaged backup may need any blob. */
+  /** Deletes unreachable blobs and returns their count. Deletes none while a snapshot's references are unreadable. */
   deleteOrphans(): Promise<number> {
     return this.#collect().catch((error: unknown) => {
       if (errorCode(error) !== 'corrupt') throw error;
@@ -141,8 +144,8 @@ export class BackupRepository {
   }
 
   /**
-   * Reads a share of a directory again, another one for each backup, and checks that the files of the other blobs exist. Returns the
-   * blobs that are damaged, also those that were known to be.
+   * Scrubs one share of a local repository, a different one for each backup, and checks that the files of the other
+   * blobs exist. Returns all damaged blobs, including those already known.
    */
   async verifySome(signal: AbortSignal): Promise<Digest[]> {
     const { store } = this;
@@ -155,25 +158,25 @@ export class BackupRepository {
     return [...known, ...(await verifyBlobs({ store, signal, reads }, allBlobs(store)))];
   }
 
-  /** Reads all blobs. Returns those that are damaged, and one error for them and for each backup that is found to lack a blob. */
+  /** Verifies every blob. Returns the damaged ones, one error that lists them, and one for each incomplete snapshot. */
   async check(signal: AbortSignal, progress: CopyProgress): Promise<{ damaged: Digest[]; errors: CairnError[] }> {
     const { store, kv, kinds } = this.#deps;
     progress.expect((await store.usage()).bytes);
     const [listed, unusable] = [new HashSet(), new HashSet()];
     const known = await this.#knownDamaged();
-    const damaged = [...known, ...(await verifyBlobs({ store, signal, progress }, noting(allBlobs(store), listed)))];
+    const damaged = [...known, ...(await verifyBlobs({ store, signal, progress }, addingTo(allBlobs(store), listed)))];
     for (const { hash } of damaged) unusable.add(hash);
-    const lacks: Lack[] = [];
+    const incomplete: IncompleteRoot[] = [];
     const present = { has: (hash: BlobHash) => listed.has(hash) && !unusable.has(hash) };
-    await findNeeded({ store, kv, kinds, present, onLack: (lack) => void lacks.push(lack) });
+    await findReachable({ store, kv, kinds, present, onIncomplete: (root) => void incomplete.push(root) });
     const errors: CairnError[] = [];
     if (damaged.length > 0) {
       const names = someOf(damaged.map(({ hash }) => formatHash(hash)));
       errors.push(
-        new CairnError('corrupt', `damaged: ${names}; the next backup copies again those that the server has`),
+        new CairnError('corrupt', `damaged: ${names}; the next backup copies them again if the server has them`),
       );
     }
-    for (const lack of lacks) errors.push(await describeLack(lack, 'cannot be restored'));
+    for (const root of incomplete) errors.push(await describeIncomplete(root, 'cannot be restored'));
     return { damaged, errors };
   }
 
@@ -184,17 +187,17 @@ export class BackupRepository {
     return damaged;
   }
 
-  /** Adds a backup, all of whose blobs are there. */
+  /** Records a snapshot. All its blobs must be stored already. */
   add(added: Pick<NamedTree, 'tree' | 'host' | 'itemCount' | 'fileBytes'>): Promise<NamedTree> {
     return this.#names.set({ ...added, name: backupName }, async () => {});
   }
 
-  /** The newest one, or that of a number or a day, as in `docs@3`. Throws `not_found` if there is none. */
+  /** Finds the newest snapshot, or the one selected by a number or a date (`at`). Throws `not_found`. */
   find(at?: string): Promise<NamedTree> {
     return this.#names.find(at === undefined ? backupName : `${backupName}@${at}`);
   }
 
-  /** The newest first. */
+  /** Yields the snapshots, newest first. */
   async *list(): AsyncGenerator<NamedTree> {
     if ((await this.#deps.kv.get(treeNameKeys.name(backupName))) === undefined) return;
     let before: number | undefined;
@@ -206,7 +209,7 @@ export class BackupRepository {
     }
   }
 
-  /** Removes backups that the rule does not keep, and all blobs that no other needs. Returns how many backups. */
+  /** Prunes the snapshots that the rule does not keep, and deletes unreachable blobs. Returns the number pruned. */
   async prune(rule: KeepRule, options?: PruneOptions): Promise<number> {
     let count = 0;
     for (let pruned: number = limits.prunedPerTxnCountMax; pruned === limits.prunedPerTxnCountMax; count += pruned) {
@@ -216,7 +219,7 @@ export class BackupRepository {
     return count;
   }
 
-  /** Removes already what the rule will let go once there is another backup. The newest one stays, whatever the rule says. */
+  /** Prunes now what the rule would prune after the next backup. Always keeps the newest snapshot. */
   async makeSpace(rule: KeepRule): Promise<number> {
     for await (const { version } of this.list()) {
       return this.prune(rule, { before: version, next: this.#deps.clock.now() });
@@ -229,31 +232,31 @@ export class BackupRepository {
     const present = new HashSet();
     for await (const { hash } of allBlobs(store)) present.add(hash);
     const unreadable: Root[] = [];
-    const needed = await findNeeded({
+    const needed = await findReachable({
       ...{ store, kv, kinds, present },
-      onLack: ({ root, mayNeedAny }) => {
-        if (mayNeedAny) unreadable.push(root);
+      onIncomplete: ({ root, isUnreadable }) => {
+        if (isUnreadable) unreadable.push(root);
       },
     });
     if (unreadable[0] !== undefined) {
       const what = await unreadable[0].describe(emptyDigest.hash);
-      throw new CairnError('corrupt', `${what} is damaged, so that it is not known which blobs can go`);
+      throw new CairnError('corrupt', `${what} is damaged, so unreferenced blobs cannot be identified`);
     }
     let count = 0;
-    let unneeded = (await this.#knownDamaged()).map(({ hash }) => hash).filter((hash) => !needed.has(hash));
-    const deleteSome = async () => {
-      const some = unneeded;
-      unneeded = [];
-      count += some.length;
-      if (some.length > 0) await store.delete(some);
+    let unreachable = (await this.#knownDamaged()).map(({ hash }) => hash).filter((hash) => !needed.has(hash));
+    const deleteBatch = async () => {
+      const batch = unreachable;
+      unreachable = [];
+      count += batch.length;
+      if (batch.length > 0) await store.delete(batch);
     };
     for await (const { hash } of allBlobs(store)) {
-      if (!needed.has(hash)) unneeded.push(hash);
-      if (unneeded.length >= limits.gcBatchCountMax) await deleteSome();
+      if (!needed.has(hash)) unreachable.push(hash);
+      if (unreachable.length >= limits.gcBatchCountMax) await deleteBatch();
     }
-    await deleteSome();
+    await deleteBatch();
     await compact();
-    this.#hasLeftovers = false;
+    this.#hasOrphans = false;
     return count;
   }
 

@@ -1,4 +1,4 @@
-// Makes an empty store what another was when a backup was taken. What an interrupted restore has copied stays.
+// Restores a whole snapshot into an empty store. A retry skips what an interrupted restore has copied.
 
 import type { BlobStore } from '../base/blob-store.js';
 import { type BlobHash, type Digest, formatHash, toHash } from '../base/digest.js';
@@ -10,38 +10,38 @@ import type { KvStore } from '../meta/kv.js';
 import { TxnWriter } from '../meta/txn-writer.js';
 import type { DataKinds } from '../store/gc/data-kind.js';
 import { HashSet } from '../store/gc/hash-set.js';
-import { type CopyProgress, copyBlobs, noting, readerOf } from './copy-blobs.js';
+import { addingTo, type CopyProgress, copyBlobs, readerOf } from './copy-blobs.js';
 import { someOf } from './left-out.js';
 import { pagesOf } from './metadata-pages.js';
-import { describeLack, findNeeded, type Lack } from './reachable-set.js';
+import { describeIncomplete, findReachable, type IncompleteRoot } from './reachable-set.js';
 import type { BackupSnapshot } from './snapshot.js';
 
 export interface RestoreTarget {
   readonly store: Pick<BlobStore, 'stat' | 'write' | 'writeMany'>;
   readonly kv: Pick<KvStore, 'range' | 'txn'>;
   readonly keyRecords: Pick<KeyRecordStore, 'write'>;
-  /** A running server keeps its own accounts, and its own place among others. */
+  /** A running server keeps its own accounts and cluster identity. */
   readonly isRunning: boolean;
-  /** Called when the restore is going to change the target. */
+  /** Called just before the first write to the target. */
   onBegin?(): Promise<void>;
 }
 
 export interface RestoreDeps {
   readonly moment: BackupSnapshot;
   readonly kinds: DataKinds;
-  /** Has the blobs of the backup. */
+  /** The repository's blob store. */
   readonly from: Pick<BlobStore, 'open'>;
   readonly to: RestoreTarget;
   readonly signal: AbortSignal;
   readonly progress: CopyProgress;
 }
 
-/** Returns what the backup has lost, or never had whole. `failed_precondition` if there are other names or accounts. */
+/** Returns an error for each loss in the snapshot. Throws `failed_precondition` if the target has other data. */
 export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
-  const { moment, kinds, from, to, signal, progress } = deps;
+  const { moment: snapshot, kinds, from, to, signal, progress } = deps;
   const takes = (key: Uint8Array) => !to.isRunning || kinds.isPortable(key);
   for await (const { key, value } of allRows(to.kv)) {
-    if (kinds.isContent(key) && takes(key)) await refuseOther(moment, key, value);
+    if (kinds.isContent(key) && takes(key)) await refuseOther(snapshot, key, value);
   }
   await to.onBegin?.();
   const [listed, lost] = [new HashSet(), new HashSet()];
@@ -51,34 +51,40 @@ export async function restoreAll(deps: RestoreDeps): Promise<CairnError[]> {
     lostNames.push(formatHash(hash));
   };
   const copy = { from: readerOf(from), to: to.store, signal, progress, onLost };
-  await copyBlobs({ ...copy, collectable: undefined }, noting(moment.blobs('kept'), listed));
-  await copyBlobs({ ...copy, collectable: true }, noting(moment.blobs('parts'), listed));
-  for await (const page of pagesOf(allRows(moment.notes))) {
+  await copyBlobs({ ...copy, collectable: undefined }, addingTo(snapshot.blobs('standalone'), listed));
+  await copyBlobs({ ...copy, collectable: true }, addingTo(snapshot.blobs('collectable'), listed));
+  for await (const page of pagesOf(allRows(snapshot.keyRecords))) {
     await to.keyRecords.write(page.map(({ key, value }) => ({ key: toHash(key), bytes: value })));
   }
-  // Names come last, so that nobody finds one whose blobs are not there yet.
+  // Write the metadata last, so that no client finds a name whose blobs are not yet stored.
   const writer = new TxnWriter(to.kv);
-  for await (const { key, value } of allRows(moment.rows))
+  for await (const { key, value } of allRows(snapshot.rows))
     if (takes(key)) await writer.add({ kind: 'put', key, value });
   await writer.end();
 
-  const lacks: Lack[] = [];
+  const incomplete: IncompleteRoot[] = [];
   const present = { has: (hash: BlobHash) => listed.has(hash) && !lost.has(hash) };
-  await findNeeded({ store: from, kv: moment.rows, kinds, present, onLack: (lack) => void lacks.push(lack) });
+  await findReachable({
+    store: from,
+    kv: snapshot.rows,
+    kinds,
+    present,
+    onIncomplete: (root) => void incomplete.push(root),
+  });
   const losses = lostNames.length > 0 ? [damagedInBackup(lostNames)] : [];
-  for (const lack of lacks) losses.push(await describeLack(lack, 'is not restored as a whole'));
+  for (const root of incomplete) losses.push(await describeIncomplete(root, 'is only partly restored'));
   return losses;
 }
 
 function damagedInBackup(blobs: readonly string[]): CairnError {
   return new CairnError(
     'corrupt',
-    `damaged in the backup, and missing now: ${someOf(blobs)}; all others were restored`,
+    `damaged in the backup and not restored: ${someOf(blobs)}; all other blobs were restored`,
   );
 }
 
 async function refuseOther({ rows }: BackupSnapshot, key: Uint8Array, value: Uint8Array): Promise<void> {
   const backedUp = await rows.get(key);
   if (backedUp !== undefined && compareKeys(backedUp.value, value) === 0) return;
-  throw new CairnError('failed_precondition', 'there are other names or accounts: a backup is restored where none are');
+  throw new CairnError('failed_precondition', 'the target has other names or accounts: restore into an empty one');
 }

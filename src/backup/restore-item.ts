@@ -1,4 +1,4 @@
-// Gives a running server one item of a backup as it was: its blobs, then its notes, then its rows. No row is overwritten.
+// Restores one item of a snapshot to a running server: blobs, then key records, then rows. Never overwrites a row.
 
 import { type BlobHash, type Digest, emptyDigest, formatHash, hashesEqual, hashKey } from '../base/digest.js';
 import { CairnError } from '../base/errors.js';
@@ -12,18 +12,19 @@ import { someOf } from './left-out.js';
 import type { RestoreDeps } from './restore-all.js';
 
 export interface RestoreItemDeps extends RestoreDeps {
-  /** Whether a root of the server needs the blob. */
+  /** Whether the blob is reachable from a GC root on the server. */
   isNeeded(blob: BlobHash): Promise<boolean>;
 }
 
 /**
- * Returns false, and changes nothing, if the backup has no such item. `failed_precondition` if the server has another item of that name,
- * `corrupt` if the backup has lost a part of it. The caller holds the server's parts.
+ * Returns false, without writing, if the snapshot has no such item. Throws `failed_precondition` if the server has a
+ * different item of that name, and `corrupt` if the snapshot lacks one of its blobs. The caller must have a hold on the
+ * server's collectable blobs.
  */
 export async function restoreItem(deps: RestoreItemDeps, selection: Selection): Promise<boolean> {
-  const { moment, to } = deps;
+  const { moment: snapshot, to } = deps;
   const { rows: ranges = [], keyRecords = [], blobs = [], isSet = false } = selection;
-  const rows = await rowsIn(moment.rows, ranges);
+  const rows = await rowsIn(snapshot.rows, ranges);
   if (ranges.length > 0 && rows.length === 0) return false;
   const missing = new Map(rows.map((row) => [keyName(row.key), row]));
   for (const { key, value } of await rowsIn(to.kv, ranges)) {
@@ -33,23 +34,24 @@ export async function restoreItem(deps: RestoreItemDeps, selection: Selection): 
   }
 
   const { wanted, isWhole } = await blobsOf(deps, rows, blobs);
-  const [standalone, collectable] = [await take(deps, 'kept', wanted), await take(deps, 'parts', wanted)];
+  const standalone = await take(deps, 'standalone', wanted);
+  const collectable = await take(deps, 'collectable', wanted);
   if (rows.length === 0 && wanted.size > 0) return false;
   if (wanted.size > 0 || !isWhole) throw damaged([...wanted.values()]);
   await copy(deps, standalone, undefined);
   await copy(deps, collectable, true);
   if (rows.length === 0) {
-    // A part that was asked for by itself, and that nothing needs, would be collected again.
-    for (const part of collectable) if (!(await deps.isNeeded(part.hash))) await copy(deps, [part], undefined);
+    // A blob requested by digest that no root references would be garbage-collected again, so make it standalone.
+    for (const blob of collectable) if (!(await deps.isNeeded(blob.hash))) await copy(deps, [blob], undefined);
   }
 
   if (keyRecords.length > 0) await to.keyRecords.write(keyRecords);
   const added = [...missing.values()];
   for (let at = 0; at < added.length; at += limits.restoredRowsCountMax) {
-    const some = added.slice(at, at + limits.restoredRowsCountMax);
+    const batch = added.slice(at, at + limits.restoredRowsCountMax);
     const { succeeded } = await to.kv.txn({
-      compares: isSet ? [] : some.map(({ key }) => absent(key)),
-      success: some.map(({ key, value }) => ({ kind: 'put', key, value })),
+      compares: isSet ? [] : batch.map(({ key }) => absent(key)),
+      success: batch.map(({ key, value }) => ({ kind: 'put', key, value })),
     });
     if (!succeeded) throw exists();
   }
@@ -70,14 +72,18 @@ async function rowsIn(kv: Pick<KvStore, 'range'>, ranges: readonly KeyRange[]): 
   return rows;
 }
 
-/** The given blobs and all that the rows reference, by `hashKey`. */
-async function blobsOf({ moment, kinds, from }: RestoreDeps, rows: readonly KeyValue[], given: readonly BlobHash[]) {
+/** Returns the given blobs and all that the rows reference, keyed by `hashKey`. */
+async function blobsOf(
+  { moment: snapshot, kinds, from }: RestoreDeps,
+  rows: readonly KeyValue[],
+  given: readonly BlobHash[],
+) {
   const wanted = new Map<string, BlobHash>();
   const marks = new PassedMarks((hash) => {
     if (!hashesEqual(hash, emptyDigest.hash)) wanted.set(hashKey(hash), hash);
   });
   for (const hash of given) marks.add(hash);
-  const roots = kinds.roots({ store: from, kv: moment.rows });
+  const roots = kinds.roots({ store: from, kv: snapshot.rows });
   let isWhole = true;
   for (const row of rows) {
     const kind = roots.find(({ prefix }) => keyText(row.key).startsWith(prefix));
@@ -86,10 +92,14 @@ async function blobsOf({ moment, kinds, from }: RestoreDeps, rows: readonly KeyV
   return { wanted, isWhole };
 }
 
-/** Removes from `wanted` the blobs that the folder of the backup has, and returns them. */
-async function take({ moment }: RestoreDeps, folder: 'kept' | 'parts', wanted: Map<string, BlobHash>) {
+/** Removes from `wanted` the blobs that are in this folder of the snapshot, and returns them. */
+async function take(
+  { moment: snapshot }: RestoreDeps,
+  folder: 'standalone' | 'collectable',
+  wanted: Map<string, BlobHash>,
+) {
   const found: Digest[] = [];
-  for await (const digest of moment.blobs(folder)) {
+  for await (const digest of snapshot.blobs(folder)) {
     if (wanted.size === 0) break;
     if (wanted.delete(hashKey(digest.hash))) found.push(digest);
   }
@@ -108,7 +118,7 @@ async function copy(
 }
 
 function exists(): CairnError {
-  return new CairnError('failed_precondition', 'the server has another one of that name: remove it first');
+  return new CairnError('failed_precondition', 'the server has a different item of that name: remove it first');
 }
 
 function damaged(blobs: readonly BlobHash[]): CairnError {

@@ -1,4 +1,4 @@
-// Finds single names in a backup, so that a running server can get them back.
+// Looks up a single tree or file in a snapshot, so that it can be restored to a running server.
 
 import { ByteBudget } from '../base/async/byte-budget.js';
 import type { BlobStore } from '../base/blob-store.js';
@@ -17,7 +17,7 @@ import type { BackupSnapshot } from './snapshot.js';
 export interface BackedUpTree {
   readonly name: string;
   readonly tree: BlobHash;
-  /** All that it is made of. */
+  /** Yields the tree's nodes and file contents. */
   blobs(): AsyncGenerator<Digest>;
 }
 
@@ -28,7 +28,7 @@ export interface BackedUpFile {
   pieces(): AsyncGenerator<Uint8Array>;
 }
 
-/** The newest version of a tree, or that of a number, as in `docs@3`; undefined if there was none. */
+/** Finds the newest version of a tree, or a numbered one such as `docs@3`. */
 export async function findTree(
   store: Pick<BlobStore, 'open'>,
   { rows }: BackupSnapshot,
@@ -47,7 +47,7 @@ export async function findTree(
   };
 }
 
-/** Undefined for what can only be the name of a file. */
+/** Returns undefined if the text is not a valid tree reference. It may still be a file name. */
 function referenceIn(text: string): TreeReference | undefined {
   try {
     return parseTreeReference(text);
@@ -57,7 +57,7 @@ function referenceIn(text: string): TreeReference | undefined {
   }
 }
 
-/** The newest version of the file that had exactly this name, or else that of a number, as in `film@3`. */
+/** Finds the newest version of the file with exactly this name, or else a numbered version such as `video@3`. */
 export async function findFile(
   store: Pick<BlobStore, 'open'>,
   { rows }: BackupSnapshot,

@@ -1,4 +1,4 @@
-// The metadata of a backup as whoever reads rows knows it, from the pages that hold them. It never changes.
+// A read-only key-value view of the metadata pages of a snapshot.
 
 import { blobPieces } from '../base/blob-pieces.js';
 import type { BlobStore } from '../base/blob-store.js';
@@ -10,13 +10,13 @@ import { compareKeys, spanOf } from '../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, RangeOptions, RangePage } from '../meta/kv.js';
 import { decodePage, type MetadataRow } from './metadata-pages.js';
 
-export class MomentRows implements Pick<KvStore, 'get' | 'range'> {
+export class SnapshotRows implements Pick<KvStore, 'get' | 'range'> {
   readonly #store: Pick<BlobStore, 'open'>;
   readonly #pages: readonly Digest[];
-  /** The page that was read last: neighbors are read one after the other. */
+  /** Caches the last page read, since adjacent rows are usually read in sequence. */
   #latest: { readonly index: number; readonly rows: readonly MetadataRow[] } | undefined;
 
-  /** The pages are in order of their keys. */
+  /** `pages` must be sorted by key. */
   constructor(store: Pick<BlobStore, 'open'>, pages: readonly Digest[]) {
     this.#store = store;
     this.#pages = pages;
@@ -26,7 +26,7 @@ export class MomentRows implements Pick<KvStore, 'get' | 'range'> {
     return (await this.range({ start: key }, { limit: 1 })).items[0];
   }
 
-  /** As `KvStore.range`, without a look at the past. */
+  /** Like `KvStore.range`, but without reads at earlier revisions. */
   async range(range: KeyRange, { after, limit = limits.kvPageCountMax }: RangeOptions = {}): Promise<RangePage> {
     const { start, end } = spanOf(range, after);
     const items: KeyValue[] = [];
@@ -43,7 +43,7 @@ export class MomentRows implements Pick<KvStore, 'get' | 'range'> {
     return { items, more: false, revision: 1 };
   }
 
-  /** The last page that begins with this key, or one before it. */
+  /** Binary search for the last page whose first key is at most `key`. */
   async #pageWith(key: Uint8Array): Promise<number> {
     let [from, to] = [0, this.#pages.length];
     while (to - from > 1) {
@@ -59,7 +59,7 @@ export class MomentRows implements Pick<KvStore, 'get' | 'range'> {
     if (this.#latest?.index === index) return this.#latest.rows;
     const { hash } = this.#pages[index]!;
     const handle = await this.#store.open(hash);
-    if (handle === undefined) throw new CairnError('corrupt', `${formatHash(hash)}, a page of metadata, is missing`);
+    if (handle === undefined) throw new CairnError('corrupt', `metadata page ${formatHash(hash)} is missing`);
     try {
       const pieces: Uint8Array[] = [];
       for await (const piece of blobPieces(handle)) pieces.push(piece);

@@ -1,6 +1,6 @@
-// A backup is a tree in a store of its own: the metadata as it was at one moment, and all blobs that there were. So equal parts of
-// several backups are stored once, a backup keeps its blobs like any tree with a name, and everything that reads trees reads backups.
-// docs/FORMATS.md, "Backups", has the names in it.
+// A snapshot is a tree in the backup repository, with the metadata as of one revision and the blobs that existed then.
+// Because it is an ordinary named tree, snapshots share unchanged data, each is a GC root, and any code that reads
+// trees can read them. Layout: docs/reference/formats.md, "Backups".
 
 import type { BlobStore } from '../base/blob-store.js';
 import { type Digest, hashHex } from '../base/digest.js';
@@ -13,18 +13,18 @@ import { allRows } from '../meta/all-rows.js';
 import { decodeJsonRow, encodeJsonRow } from '../meta/json-row.js';
 import type { NamedTree } from '../names/tree/tree-name-rows.js';
 import type { StoreView } from '../store/gc/data-kind.js';
-import { MomentRows } from './snapshot-rows.js';
+import { SnapshotRows } from './snapshot-rows.js';
 
 export interface About {
   readonly version: 1;
-  /** The name of the cluster that it is a backup of. */
+  /** The name of the source cluster. */
   readonly cluster: string;
   /** Milliseconds since the Unix epoch. */
   readonly taken: number;
 }
 
-/** The folders of a backup, in order of their names: blobs that are kept for their own sake, pages of rows, and parts. */
-const folders = { kept: 'blobs', metadata: 'metadata', notes: 'notes', parts: 'parts' } as const;
+/** A snapshot's folders, in sorted order: standalone blobs, metadata pages, key record pages, collectable blobs. */
+const folders = { standalone: 'blobs', metadata: 'metadata', keyRecords: 'notes', collectable: 'parts' } as const;
 const aboutPath = 'about';
 
 export function encodeAbout(about: About): Uint8Array {
@@ -33,10 +33,10 @@ export function encodeAbout(about: About): Uint8Array {
 
 export const itemOf = {
   about: (digest: Digest) => file(aboutPath, digest),
-  kept: (digest: Digest) => file(`${folders.kept}/${hashHex(digest.hash)}`, digest),
-  page: (folder: 'metadata' | 'notes', digest: Digest, index: number) =>
+  standalone: (digest: Digest) => file(`${folders.standalone}/${hashHex(digest.hash)}`, digest),
+  page: (folder: 'metadata' | 'keyRecords', digest: Digest, index: number) =>
     file(`${folders[folder]}/${String(index).padStart(10, '0')}`, digest),
-  part: (digest: Digest) => file(`${folders.parts}/${hashHex(digest.hash)}`, digest),
+  collectable: (digest: Digest) => file(`${folders.collectable}/${hashHex(digest.hash)}`, digest),
 };
 
 function file(path: string, digest: Digest): FileItem {
@@ -45,18 +45,16 @@ function file(path: string, digest: Digest): FileItem {
 
 export class BackupSnapshot {
   readonly #tree: TreeReader;
-  /** The metadata. */
-  readonly rows: MomentRows;
-  /** What was noted beside the blobs. */
-  readonly notes: MomentRows;
+  readonly rows: SnapshotRows;
+  readonly keyRecords: SnapshotRows;
 
-  private constructor(tree: TreeReader, rows: MomentRows, notes: MomentRows) {
+  private constructor(tree: TreeReader, rows: SnapshotRows, keyRecords: SnapshotRows) {
     this.#tree = tree;
     this.rows = rows;
-    this.notes = notes;
+    this.keyRecords = keyRecords;
   }
 
-  /** Throws `failed_precondition` for a tree that is no backup, or one of a later release. */
+  /** Throws `failed_precondition` if the tree is not a snapshot, or a newer release wrote it. */
   static async open(store: Pick<BlobStore, 'open'>, { name, version, tree }: NamedTree): Promise<BackupSnapshot> {
     const read = nodesOf(store);
     const reader = await TreeReader.open(read, tree);
@@ -64,22 +62,26 @@ export class BackupSnapshot {
     const bytes = about?.kind === 'file' ? await read(about.digest.hash) : undefined;
     const format = bytes && (decodeJsonRow(bytes) as Partial<About>).version;
     if (format !== 1) {
-      const what = format === undefined ? 'no backup' : 'written by a newer release';
+      const what = format === undefined ? 'not a backup' : 'written by a newer release';
       throw new CairnError('failed_precondition', `${name}@${version} is ${what}`);
     }
-    const rowsIn = async (folder: 'metadata' | 'notes') => {
+    const rowsIn = async (folder: 'metadata' | 'keyRecords') => {
       const pages: Digest[] = [];
       for await (const page of digestsIn(reader, folder)) pages.push(page);
-      return new MomentRows(store, pages);
+      return new SnapshotRows(store, pages);
     };
-    return new BackupSnapshot(reader, await rowsIn('metadata'), await rowsIn('notes'));
+    return new BackupSnapshot(reader, await rowsIn('metadata'), await rowsIn('keyRecords'));
   }
 
   get view(): StoreView {
-    return { kv: this.rows, keyRecords: () => allRows(this.notes), standaloneBlobs: () => this.blobs('kept') };
+    return {
+      kv: this.rows,
+      keyRecords: () => allRows(this.keyRecords),
+      standaloneBlobs: () => this.blobs('standalone'),
+    };
   }
 
-  blobs(folder: 'kept' | 'parts'): AsyncGenerator<Digest> {
+  blobs(folder: 'standalone' | 'collectable'): AsyncGenerator<Digest> {
     return digestsIn(this.#tree, folder);
   }
 }
@@ -88,7 +90,7 @@ async function* digestsIn(tree: TreeReader, folder: keyof typeof folders): Async
   for await (const item of tree.items({ path: folders[folder] })) if (item.kind === 'file') yield item.digest;
 }
 
-/** All blobs of a store, in order of their hashes. */
+/** Yields all blobs of a store, sorted by hash. */
 export async function* allBlobs(store: Pick<BlobStore, 'list'>): AsyncGenerator<Digest> {
   const limit = limits.listPageCountMax;
   let page = await store.list({ limit });

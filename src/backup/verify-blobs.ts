@@ -1,4 +1,4 @@
-// Reads the blobs of a backup repository again. A store that can be written to sets aside those that are damaged, so that the next backup
+// Scrubs the blobs of a backup repository. A writable store quarantines those that are damaged, so that the next backup
 // copies them again.
 
 import { refuseWhenCanceled } from '../base/async/interruptible.js';
@@ -14,11 +14,11 @@ export interface VerifyDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly signal: AbortSignal;
   readonly progress?: Pick<CopyProgress, 'advance'> | undefined;
-  /** Of the blobs for which this is false it is only checked that their files exist. By default all are read. */
+  /** Selects the blobs to read (default: all). The others are only checked for the existence of their files. */
   readonly reads?: ((hash: BlobHash) => boolean) | undefined;
 }
 
-/** Returns those of the blobs that are damaged, missing or unreadable. */
+/** Returns the blobs that are damaged, missing or unreadable. */
 export async function verifyBlobs(
   deps: VerifyDeps,
   blobs: AsyncIterable<Digest> | Iterable<Digest>,

@@ -23,7 +23,7 @@ const unreadable = blobOf(300);
 const large = blobOf(3_000_000);
 const cut = blobOf(3_000_001);
 
-/** A server that notices damage once, and whose disk fails wherever it is asked to read these. */
+/** A source that reports each damaged blob once, and always fails to read the unreadable ones. */
 function failingReader(): BlobReader {
   const noticed = new Set<Digest>();
   return {
@@ -54,7 +54,7 @@ async function copyTo(to: MemoryStore) {
   return lost;
 }
 
-it('copies whatever can be read, and tells of each blob that cannot', async () => {
+it('copies every readable blob and reports each unreadable one', async () => {
   const store = new MemoryStore();
   expect((await copyTo(store)).sort()).toEqual([
     [200, 'corrupt'],

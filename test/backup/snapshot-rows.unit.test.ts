@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { encodePage, pagesOf } from '../../src/backup/metadata-pages.js';
-import { MomentRows } from '../../src/backup/snapshot-rows.js';
+import { SnapshotRows } from '../../src/backup/snapshot-rows.js';
 import { everyKey, textKey } from '../../src/meta/keys.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { itRandom } from '../support/it-random.js';
@@ -9,7 +9,7 @@ import { openMemoryKv } from '../support/retained.js';
 
 const randomKey = (random: SeededRandom) => textKey(String(random.below(3000)));
 
-itRandom('reads the same rows as the metadata that its pages were made from', 3, async (random) => {
+itRandom('reads back the rows from which its pages were built', 3, async (random) => {
   const kv = await openMemoryKv();
   for (let i = 0; i < random.between(0, 600); i++) {
     const value = random.bytes(random.chance(0.01) ? 600_000 : random.below(50));
@@ -27,7 +27,7 @@ itRandom('reads the same rows as the metadata that its pages were made from', 3,
     }
   }
   for await (const page of pagesOf(all())) pages.push((await store.write(encodePage(page))).digest);
-  const rows = new MomentRows(store, pages);
+  const rows = new SnapshotRows(store, pages);
   const plain = ({ items, more }: Awaited<ReturnType<typeof kv.range>>) => ({
     more,
     items: items.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString('latin1')]),

@@ -1,4 +1,4 @@
-// Backups of a store that goes on changing, and what comes out of them.
+// Backup and restore of a store that changes during the backup.
 
 import { expect, it } from 'vitest';
 import type { BackupSource } from '../../src/backup/take-backup.js';
@@ -20,7 +20,7 @@ import { file } from '../support/trees.js';
 
 const present = async () => {};
 
-/** A file with two versions, a tree, a pin, a numbered file, and a blob of its own. */
+/** Stores a file with two versions, a tree, a pin, a numbered file and a standalone blob. */
 async function fill({ files, names, pins, numbered, store, plain }: Original) {
   const film = seededRandom(1).bytes(30_000);
   await files.upload('film', film);
@@ -37,20 +37,20 @@ async function fill({ files, names, pins, numbered, store, plain }: Original) {
   return fileId;
 }
 
-it('brings back all blobs, and all names with their versions', async () => {
+it('restores all blobs, names and versions', async () => {
   const original = await openOriginal();
   await fill(original);
-  const place = await openPlaceIn();
-  const { taken, losses } = await backUp(original, place);
+  const repository = await openPlaceIn();
+  const { taken, losses } = await backUp(original, repository);
   expect([taken.version, taken.host, losses]).toEqual([1, 'here', []]);
-  expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));
+  expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
 });
 
-it('has what was there when it began, also if that is deleted while it copies', async () => {
+it('includes data that is deleted during the backup', async () => {
   const original = await openOriginal();
   const fileId = await fill(original);
   const before = await contentsOf(original.plain, original.kv);
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async *list(options) {
@@ -60,17 +60,17 @@ it('has what was there when it began, also if that is deleted while it copies', 
       yield* source.list(options);
     },
   });
-  const { losses } = await backUp(original, place, { adapt });
+  const { losses } = await backUp(original, repository, { adapt });
   expect(losses).toEqual([]);
-  expect(await restored(place)).toEqual(before);
+  expect(await restored(repository)).toEqual(before);
   await original.collector.collectAll();
   expect((await original.plain.usage()).blobs).toBeLessThan(before.blobs.length);
 });
 
-it('begins anew when the server was restarted meanwhile, and may have collected something', async () => {
+it('starts over if a server restart has ended the GC hold', async () => {
   const original = await openOriginal();
   const fileId = await fill(original);
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   let restarts = 0;
   let restart = () => {};
   const adapt = (source: BackupSource): BackupSource => ({
@@ -93,9 +93,9 @@ it('begins anew when the server was restarted meanwhile, and may have collected 
       yield* source.list(options);
     },
   });
-  const { taken, losses } = await backUp(original, place, { adapt });
+  const { taken, losses } = await backUp(original, repository, { adapt });
   expect([taken.version, losses]).toEqual([1, []]);
-  expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));
+  expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
   const always = (source: BackupSource): BackupSource => ({
     ...source,
     async holdAll(onLost) {
@@ -103,14 +103,14 @@ it('begins anew when the server was restarted meanwhile, and may have collected 
       return source.holdAll(onLost);
     },
   });
-  await expect(backUp(original, place, { adapt: always })).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(backUp(original, repository, { adapt: always })).rejects.toMatchObject({ code: 'unavailable' });
 });
 
-it('leaves out parts that are stored while it copies, and that nothing needs yet', async () => {
+it('omits unreferenced collectable blobs that are stored during the backup', async () => {
   const original = await openOriginal();
   await fill(original);
   const before = await contentsOf(original.plain, original.kv);
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async *list(options) {
@@ -118,59 +118,59 @@ it('leaves out parts that are stored while it copies, and that nothing needs yet
       yield* source.list(options);
     },
   });
-  await backUp(original, place, { adapt });
-  expect(await restored(place)).toEqual(before);
+  await backUp(original, repository, { adapt });
+  expect(await restored(repository)).toEqual(before);
 });
 
-it('brings everything back where all files were deleted', async () => {
+it('restores into a store whose files were all deleted', async () => {
   const original = await openOriginal();
   const { fileId } = await original.files.upload('film', seededRandom(1).bytes(30_000));
   const before = await contentsOf(original.plain, original.kv);
-  const place = await openPlaceIn();
-  await backUp(original, place);
+  const repository = await openPlaceIn();
+  await backUp(original, repository);
   await original.files.delete(fileId);
   await original.collector.collectAll();
-  expect(await restoreInto(original, place)).toEqual(before);
+  expect(await restoreInto(original, repository)).toEqual(before);
 });
 
-it('copies only what is new, and lets go what only removed backups need', async () => {
+it('copies only new blobs, and deletes those that only pruned snapshots reference', async () => {
   const original = await openOriginal();
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   const fileId = await fill(original);
-  const first = await backUp(original, place);
+  const first = await backUp(original, repository);
   const wasThere = await contentsOf(original.plain, original.kv);
-  expect((await backUp(original, place)).copiedBytes).toBe(0);
+  expect((await backUp(original, repository)).copiedBytes).toBe(0);
   await original.pins.remove('release');
   await original.files.delete(fileId);
   await original.collector.collectAll();
   await original.store.write(Buffer.from('new'));
-  const last = await backUp(original, place);
+  const last = await backUp(original, repository);
   expect(first.copiedBytes).toBeGreaterThan(30_000);
   expect(last.copiedBytes).toBe(3);
-  expect(await restored(place, '1')).toEqual(wasThere);
+  expect(await restored(repository, '1')).toEqual(wasThere);
 
   const versions = async () => {
     const found: number[] = [];
-    for await (const { version } of place.list()) found.push(version);
+    for await (const { version } of repository.list()) found.push(version);
     return found;
   };
   expect(await versions()).toEqual([3, 2, 1]);
-  const { bytes } = await place.store.usage();
-  // With the next one there will be three.
-  expect(await place.makeSpace({ last: 3 })).toBe(1);
+  const { bytes } = await repository.store.usage();
+  // The next backup will be the third.
+  expect(await repository.makeSpace({ last: 3 })).toBe(1);
   expect(await versions()).toEqual([3, 2]);
-  expect(await place.prune({ last: 1 })).toBe(1);
-  expect(await place.makeSpace({ last: 1 })).toBe(0);
+  expect(await repository.prune({ last: 1 })).toBe(1);
+  expect(await repository.makeSpace({ last: 1 })).toBe(0);
   expect(await versions()).toEqual([3]);
-  expect((await place.store.usage()).bytes).toBeLessThan(bytes - 30_000);
-  expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));
+  expect((await repository.store.usage()).bytes).toBeLessThan(bytes - 30_000);
+  expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
 });
 
-it('leaves earlier backups whole when it is broken off, and then goes on', async () => {
+it('leaves earlier snapshots intact when interrupted, and resumes', async () => {
   const original = await openOriginal();
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   await fill(original);
-  await backUp(original, place);
+  await backUp(original, repository);
   const before = await contentsOf(original.plain, original.kv);
   const random = seededRandom(2);
   for (let i = 0; i < 5; i++) await original.store.write(random.bytes(2_000_000));
@@ -182,18 +182,18 @@ it('leaves earlier backups whole when it is broken off, and then goes on', async
       return source.readSmall(digests);
     },
   });
-  await expect(backUp(original, place, { adapt })).rejects.toMatchObject({ code: 'unavailable' });
-  expect(await restored(place)).toEqual(before);
-  expect((await backUp(original, place)).copiedBytes).toBeLessThan(10_000_000);
-  expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));
+  await expect(backUp(original, repository, { adapt })).rejects.toMatchObject({ code: 'unavailable' });
+  expect(await restored(repository)).toEqual(before);
+  expect((await backUp(original, repository)).copiedBytes).toBeLessThan(10_000_000);
+  expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
 });
 
-it('says what the server has lost, and backs up everything else', async () => {
+it('reports what the server has lost, and backs up everything else', async () => {
   const original = await openOriginal();
   await fill(original);
   const [missing, damaged] = ['in the tree', 'alone'].map((text) => digestBlob(Buffer.from(text)).hash);
   await original.plain.delete([missing!]);
-  const place = await openPlaceIn();
+  const repository = await openPlaceIn();
   const adapt = (source: BackupSource): BackupSource => ({
     ...source,
     async readSmall(digests) {
@@ -201,16 +201,16 @@ it('says what the server has lost, and backs up everything else', async () => {
       throw new CairnError('corrupt', 'a blob is damaged');
     },
   });
-  const { losses } = await backUp(original, place, { adapt });
+  const { losses } = await backUp(original, repository, { adapt });
   expect(losses).toEqual([
     expect.stringContaining(`cannot read it: ${formatHash(damaged!)}`),
     expect.stringContaining('"a" of the tree "docs@1" is not backed up as a whole'),
   ]);
   await original.plain.delete([damaged!]);
-  expect(await restored(place)).toEqual(await contentsOf(original.plain, original.kv));
+  expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));
 });
 
-it('refuses a place that has something else', async () => {
+it('rejects a repository that holds other data', async () => {
   const [original, other] = [await openOriginal(), await openOriginal()];
   await fill(other);
   const { plain: store, kv } = other;
@@ -218,16 +218,16 @@ it('refuses a place that has something else', async () => {
   await expect(openPlaceIn({ store, kv, compact: close, close })).rejects.toMatchObject({
     code: 'failed_precondition',
   });
-  const place = await openPlaceIn();
-  await backUp(other, place);
-  await expect(backUp(original, place)).rejects.toMatchObject({ code: 'failed_precondition' });
+  const repository = await openPlaceIn();
+  await backUp(other, repository);
+  await expect(backUp(original, repository)).rejects.toMatchObject({ code: 'failed_precondition' });
 });
 
 it('keeps its copy of a blob that the server has found damaged, until the blob is deleted', async () => {
   const original = await openOriginal();
   await fill(original);
-  const place = await openPlaceIn();
-  await backUp(original, place);
+  const repository = await openPlaceIn();
+  await backUp(original, repository);
   const before = await contentsOf(original.plain, original.kv);
   const blobs = ['alone', 'in the tree'].map((text) => digestBlob(Buffer.from(text)));
   await original.plain.delete(blobs.map(({ hash }) => hash));
@@ -238,11 +238,11 @@ it('keeps its copy of a blob that the server has found damaged, until the blob i
     },
   });
   for (let night = 0; night < 2; night++) {
-    const { losses } = await backUp(original, place, { adapt });
+    const { losses } = await backUp(original, repository, { adapt });
     expect(losses).toEqual([expect.stringContaining(`damaged on the server: ${formatHash(blobs[0]!.hash)}`)]);
-    await place.prune({ last: 1 });
-    expect(await restored(place)).toEqual(before);
+    await repository.prune({ last: 1 });
+    expect(await restored(repository)).toEqual(before);
   }
-  await backUp(original, place);
-  expect((await restored(place)).blobs).toHaveLength(before.blobs.length - 1);
+  await backUp(original, repository);
+  expect((await restored(repository)).blobs).toHaveLength(before.blobs.length - 1);
 });

@@ -1,4 +1,4 @@
-// What numbered files need: the nodes and blocks of all their versions.
+// GC roots of numbered files: each version references its nodes and blocks.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -21,15 +21,15 @@ export function blockRoots(store: Pick<BlobStore, 'open'>): RootKind {
     root({ value }) {
       const { ino, version, tree } = decodeBlockVersion(value);
       return {
-        mark: blocksNeed(store, [tree.blob]).mark,
+        mark: blocksReferrer(store, [tree.blob]).mark,
         describe: async () => `version ${version} of the numbered file ${ino}`,
       };
     },
   };
 }
 
-/** What versions need, by the roots of their trees. */
-export function blocksNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
+/** The references of the versions whose block trees have these roots. */
+export function blocksReferrer(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -43,9 +43,9 @@ async function markBelow(store: Pick<BlobStore, 'open'>, hash: BlobHash, marks: 
   if (!marks.enter(hash)) return true;
   await nextTurn();
   try {
-    const { level, parts } = await readBlockNode(store, hash);
+    const { level, children } = await readBlockNode(store, hash);
     let isWhole = true;
-    for (const { blob, bytes } of parts.values()) {
+    for (const { blob, bytes } of children.values()) {
       if (level === 0) marks.add(blob, bytes);
       else isWhole = (await markBelow(store, blob, marks)) && isWhole;
     }

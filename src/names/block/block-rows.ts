@@ -1,5 +1,5 @@
-// The rows of numbered files in the metadata (docs/FORMATS.md, "Numbered files in the metadata"). The row of a file has its newest
-// version; each version has a row of its own, too, the newest first.
+// The metadata rows of numbered files (docs/reference/formats.md, "Numbered files in the metadata"). The file's row
+// holds its newest version. Each version also has its own row, and these sort newest first.
 
 import { formatHash, parseHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
@@ -13,7 +13,7 @@ export interface BlockVersion {
   readonly version: number;
   /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
   readonly storedAt: number;
-  /** Where the next block is appended. */
+  /** The index that the next appended block gets. */
   readonly end: number;
   readonly tree: BlockTree;
 }

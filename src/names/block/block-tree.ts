@@ -1,34 +1,33 @@
-// Which blocks a version of a numbered file has: a tree whose shape follows from the blocks' numbers. Whoever changes it stores the
-// nodes anew that lead to what has changed, and shares all others with the versions before.
+// The block index of one version of a numbered file: a copy-on-write radix tree keyed by block index. A change rewrites
+// only the nodes on the paths to the changed blocks, and shares the others with earlier versions.
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import { type BlockNode, type BlockPart, blockLevelMax, placesCount } from './block-node.js';
+import { type BlockNode, type BlockPart, blockLevelMax, slotsCount } from './block-node.js';
 
 export interface BlockTree extends BlockPart {
-  /** Of its root. */
+  /** The level of the root node. */
   readonly level: number;
 }
 
 export interface PlacedBlock {
-  /** From 0. */
   readonly index: number;
   readonly block: BlockPart;
 }
 
 export interface BlockNodes {
-  /** `corrupt` when there is no such node. */
+  /** Throws `corrupt` if the node is missing. */
   read(hash: BlobHash): Promise<BlockNode>;
   /** Resolves when the node is durable. */
   write(node: BlockNode): Promise<BlobHash>;
 }
 
-/** One more than the greatest number that a block can have. */
-export const blockIndexEnd = placesCount ** (blockLevelMax + 1);
+/** The exclusive upper bound of block indexes. */
+export const blockIndexEnd = slotsCount ** (blockLevelMax + 1);
 
-const emptyNode = (level: number): BlockNode => ({ level, parts: new Map() });
+const emptyNode = (level: number): BlockNode => ({ level, children: new Map() });
 
-/** The tree with these blocks in it, each in the place of the one that had its number before. `tree` is undefined for a new file. */
+/** Returns the tree with these blocks inserted or replaced. `tree` is undefined for a new file. */
 export async function withBlocks(
   nodes: BlockNodes,
   tree: BlockTree | undefined,
@@ -36,20 +35,20 @@ export async function withBlocks(
 ): Promise<BlockTree> {
   let root = tree === undefined ? emptyNode(0) : await readNode(nodes, tree.blob, tree.level);
   const last = added.reduce((most, { index }) => Math.max(most, index), 0);
-  while (last >= placesCount ** (root.level + 1)) {
-    // All that there is becomes the first part of a node above it.
-    const isEmpty = root.parts.size === 0;
-    root = { level: root.level + 1, parts: new Map(isEmpty ? [] : [[0, await store(nodes, root)]]) };
+  while (last >= slotsCount ** (root.level + 1)) {
+    // Grow by one level: the old root becomes the first child of the new one.
+    const isEmpty = root.children.size === 0;
+    root = { level: root.level + 1, children: new Map(isEmpty ? [] : [[0, await store(nodes, root)]]) };
   }
   return store(nodes, await changed(nodes, root, added));
 }
 
-/** The tree without the blocks whose numbers are `end` or greater. */
+/** Returns the tree without the blocks at index `end` and above. */
 export async function withoutEnd(nodes: BlockNodes, tree: BlockTree, end: number): Promise<BlockTree> {
   return store(nodes, await cut(nodes, await readNode(nodes, tree.blob, tree.level), end));
 }
 
-/** Blocks whose numbers are from `start` to `end` − 1, in order. Only the nodes on the way to them are read. */
+/** Yields the blocks in [`start`, `end`) in order, reading only the nodes on the paths to them. */
 export async function* blocksIn(
   nodes: Pick<BlockNodes, 'read'>,
   tree: BlockTree,
@@ -61,67 +60,67 @@ export async function* blocksIn(
 
 async function* blocksBelow(
   nodes: Pick<BlockNodes, 'read'>,
-  { level, parts }: BlockNode,
+  { level, children }: BlockNode,
   first: number,
   wanted: { readonly start: number; readonly end: number },
 ): AsyncGenerator<PlacedBlock> {
-  const width = placesCount ** level;
-  for (const [place, part] of parts) {
-    const index = first + place * width;
+  const width = slotsCount ** level;
+  for (const [slot, child] of children) {
+    const index = first + slot * width;
     if (index + width <= wanted.start || index >= wanted.end) continue;
-    if (level === 0) yield { index, block: part };
-    else yield* blocksBelow(nodes, await readNode(nodes, part.blob, level - 1), index, wanted);
+    if (level === 0) yield { index, block: child };
+    else yield* blocksBelow(nodes, await readNode(nodes, child.blob, level - 1), index, wanted);
   }
 }
 
-async function changed(nodes: BlockNodes, { level, parts }: BlockNode, added: readonly PlacedBlock[]) {
-  const after = new Map(parts);
+async function changed(nodes: BlockNodes, { level, children }: BlockNode, added: readonly PlacedBlock[]) {
+  const after = new Map(children);
   if (level === 0) {
-    for (const { index, block } of added) after.set(index % placesCount, block);
-    return { level, parts: after };
+    for (const { index, block } of added) after.set(index % slotsCount, block);
+    return { level, children: after };
   }
-  const byPlace = new Map<number, PlacedBlock[]>();
+  const bySlot = new Map<number, PlacedBlock[]>();
   for (const one of added) {
-    const place = Math.floor(one.index / placesCount ** level) % placesCount;
-    const some = byPlace.get(place);
-    if (some === undefined) byPlace.set(place, [one]);
-    else some.push(one);
+    const slot = Math.floor(one.index / slotsCount ** level) % slotsCount;
+    const batch = bySlot.get(slot);
+    if (batch === undefined) bySlot.set(slot, [one]);
+    else batch.push(one);
   }
   await Promise.all(
-    [...byPlace].map(async ([place, some]) => {
-      const part = parts.get(place);
-      const below = part === undefined ? emptyNode(level - 1) : await readNode(nodes, part.blob, level - 1);
-      after.set(place, await store(nodes, await changed(nodes, below, some)));
+    [...bySlot].map(async ([slot, batch]) => {
+      const child = children.get(slot);
+      const below = child === undefined ? emptyNode(level - 1) : await readNode(nodes, child.blob, level - 1);
+      after.set(slot, await store(nodes, await changed(nodes, below, batch)));
     }),
   );
-  return { level, parts: after };
+  return { level, children: after };
 }
 
-async function cut(nodes: BlockNodes, { level, parts }: BlockNode, end: number): Promise<BlockNode> {
-  const width = placesCount ** level;
+async function cut(nodes: BlockNodes, { level, children }: BlockNode, end: number): Promise<BlockNode> {
+  const width = slotsCount ** level;
   const left = new Map<number, BlockPart>();
-  for (const [place, part] of parts) {
-    const isWhole = (place + 1) * width <= end;
-    if (isWhole) left.set(place, part);
-    if (isWhole || place * width >= end) continue;
-    const below = await cut(nodes, await readNode(nodes, part.blob, level - 1), end - place * width);
-    if (below.parts.size > 0) left.set(place, await store(nodes, below));
+  for (const [slot, child] of children) {
+    const isWhole = (slot + 1) * width <= end;
+    if (isWhole) left.set(slot, child);
+    if (isWhole || slot * width >= end) continue;
+    const below = await cut(nodes, await readNode(nodes, child.blob, level - 1), end - slot * width);
+    if (below.children.size > 0) left.set(slot, await store(nodes, below));
   }
-  return { level, parts: left };
+  return { level, children: left };
 }
 
 async function readNode(nodes: Pick<BlockNodes, 'read'>, hash: BlobHash, level: number): Promise<BlockNode> {
   const node = await nodes.read(hash);
-  if (node.level !== level) throw new CairnError('corrupt', 'a node of a numbered file is on another level');
+  if (node.level !== level) throw new CairnError('corrupt', 'a node of a numbered file has the wrong level');
   return node;
 }
 
 async function store(nodes: BlockNodes, node: BlockNode): Promise<BlockTree> {
   let blockCount = 0;
   let bytes = 0;
-  for (const part of node.parts.values()) {
-    blockCount += part.blockCount;
-    bytes += part.bytes;
+  for (const child of node.children.values()) {
+    blockCount += child.blockCount;
+    bytes += child.bytes;
   }
   return { blob: await nodes.write(node), blockCount, bytes, level: node.level };
 }

@@ -1,4 +1,4 @@
-// Blocks and nodes that a write has stored, and that no version has yet. They are kept from being collected until the write ends.
+// The blocks and nodes that a write has stored but not yet committed. A hold protects them from GC until `release`.
 
 import type { BlobHash } from '../../base/digest.js';
 import { digestBlob } from '../../lib/blake3/hasher.js';
@@ -10,7 +10,7 @@ import { readBlockNode } from './read-node.js';
 export class NewBlocks implements BlockNodes {
   readonly #store: NewBlobsDeps['store'];
   readonly #stored: NewBlobs;
-  /** To be called when a version has the blocks, or none will. */
+  /** Call once the version is committed or abandoned. */
   readonly release: () => void;
 
   constructor(deps: NewBlobsDeps) {
@@ -31,7 +31,7 @@ export class NewBlocks implements BlockNodes {
     return this.#write(encodeBlockNode(node));
   }
 
-  /** Fails with `conflict` when something has been deleted since it was stored. */
+  /** Throws `conflict` if one of the blobs was deleted after it was stored. */
   refuseDeleted(): Promise<void> {
     return this.#stored.refuseDeleted();
   }

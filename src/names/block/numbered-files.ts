@@ -1,5 +1,5 @@
-// Numbered files: blocks by index, each a blob of its own, with all versions that the file has had. Every write makes a version.
-// Writers take turns by a compare on the file's row: who comes second puts the same blocks into the newer version.
+// Numbered files: versioned, sparse arrays of blocks, with one blob per block. Every write creates a version. Writers
+// use optimistic concurrency on the file's row; the loser of a race reapplies its blocks to the newer version.
 
 import { NameLocks } from '../../base/async/name-locks.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -12,7 +12,7 @@ import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import type { BlockPart } from './block-node.js';
-import { blocksNeed } from './block-roots.js';
+import { blocksReferrer } from './block-roots.js';
 import { type BlockVersion, blockKeys, decodeBlockVersion, encodeBlockVersion } from './block-rows.js';
 import { blockIndexEnd, blocksIn, type PlacedBlock, withBlocks, withoutEnd } from './block-tree.js';
 import { NewBlocks } from './new-blocks.js';
@@ -26,37 +26,36 @@ export interface NumberedFilesDeps {
   readonly random: Random;
 }
 
-/** The place of a block in a file; without a block, a hole. */
+/** `block` is undefined for a hole. */
 export interface BlockPlace {
   readonly index: number;
   readonly block: BlockPart | undefined;
 }
 
 export interface ListBlockVersionsOptions {
-  /** Only versions before this one. */
+  /** Only versions older than this one. */
   readonly before?: number | undefined;
   readonly limit: number;
 }
 
 export interface PruneBlocksOptions {
-  /** Only versions before this one. */
+  /** Only versions older than this one. */
   readonly before?: number | undefined;
-  /** Removes nothing. */
   readonly isQuestion?: boolean | undefined;
 }
 
-/** What a change makes of a file; `before` is undefined for a new one. */
+/** Computes a file's next version. `before` is undefined for a new file. */
 type Change = (before: BlockVersion | undefined) => Promise<Pick<BlockVersion, 'tree' | 'end'>>;
 
 export class NumberedFiles {
   readonly #deps: NumberedFilesDeps;
-  readonly #turns = new NameLocks();
+  readonly #locks = new NameLocks();
 
   constructor(deps: NumberedFilesDeps) {
     this.#deps = deps;
   }
 
-  /** The newest version, or the one of this number. Throws `not_found` if there is none. */
+  /** Finds the given version, by default the newest. Throws `not_found`. */
   async find(ino: bigint, version?: number): Promise<BlockVersion> {
     const { row } = await this.#read(ino);
     if (version === undefined || version === row.version) return row;
@@ -66,7 +65,7 @@ export class NumberedFiles {
     return decodeBlockVersion(item.value);
   }
 
-  /** All places from `start` to `end` − 1, in order, holes included. */
+  /** Yields every index in [`start`, `end`) in order, including holes. */
   async *places({ tree }: BlockVersion, start: number, end: number): AsyncGenerator<BlockPlace> {
     const { store } = this.#deps;
     let next = start;
@@ -78,13 +77,13 @@ export class NumberedFiles {
     for (; next < end; next++) yield { index: next, block: undefined };
   }
 
-  /** For blocks that are going to be written into this file. The caller releases it. */
+  /** Starts a set of blocks to be written to this file. The caller must release it. */
   newBlocks(ino: bigint): NewBlocks {
     checkIno(ino);
     return new NewBlocks(this.#deps);
   }
 
-  /** Puts the block at its place, or at the end, and returns where it is. */
+  /** Writes the block at `index`, or appends it if `index` is undefined. Returns its index. */
   async write(ino: bigint, index: number | undefined, bytes: Uint8Array): Promise<number> {
     if (index !== undefined && index >= blockIndexEnd) throw beyondEnd();
     const added = this.newBlocks(ino);
@@ -101,7 +100,7 @@ export class NumberedFiles {
     }
   }
 
-  /** Appends the blocks in order, in one version, and returns where the first one is. */
+  /** Appends the blocks as one version, and returns the index of the first. */
   async append(ino: bigint, blocks: readonly BlockPart[], added: NewBlocks): Promise<number> {
     const { end } = await this.#change(ino, added, async (before) => {
       const start = before?.end ?? 0;
@@ -112,7 +111,7 @@ export class NumberedFiles {
     return end - blocks.length;
   }
 
-  /** Has the file end before the block `end`: what lies behind goes, or a hole comes. Throws `not_found` if there is no such file. */
+  /** Sets the file's length to `end` blocks, dropping blocks or adding a hole. Throws `not_found`. */
   async truncate(ino: bigint, end: number): Promise<BlockVersion> {
     if (end > blockIndexEnd) throw beyondEnd();
     const added = this.newBlocks(ino);
@@ -126,7 +125,7 @@ export class NumberedFiles {
     }
   }
 
-  /** The newest first. Throws `not_found` if there is no such file. */
+  /** Lists versions, newest first. Throws `not_found` if there is no such file. */
   async versions(ino: bigint, { before, limit }: ListBlockVersionsOptions): Promise<BlockVersion[]> {
     await this.#read(ino);
     const after = before === undefined ? undefined : blockKeys.version(ino, before);
@@ -139,8 +138,8 @@ export class NumberedFiles {
   }
 
   /**
-   * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedPerTxnCountMax`, there may be more. The newest of all stays.
+   * Removes and returns the versions that the rule does not keep, newest first. Always keeps the newest version. If the
+   * result has `prunedPerTxnCountMax` items, call again for more.
    */
   async prune(ino: bigint, rule: KeepRule, { before, isQuestion }: PruneBlocksOptions = {}): Promise<BlockVersion[]> {
     checkKeepRule(rule);
@@ -148,18 +147,18 @@ export class NumberedFiles {
     const { item } = await this.#read(ino);
     const pruned = await unkept(this.#allVersions(ino), rule, before);
     if (isQuestion || pruned.length === 0) return pruned;
-    // Writers only add newer versions. But the file may have been deleted, and written again with the same version numbers.
+    // Writers only add newer versions, but the file may have been deleted and recreated with the same version numbers.
     const { succeeded } = await kv.txn({
       compares: [{ key: item.key, target: 'createRevision', is: '=', value: item.createRevision }],
       success: pruned.map(({ version }) => ({ kind: 'delete', range: { start: blockKeys.version(ino, version) } })),
     });
     if (!succeeded) throw noFile(ino);
     const roots = pruned.map(({ tree }) => tree.blob);
-    retention.release(blocksNeed(store, roots));
+    retention.release(blocksReferrer(store, roots));
     return pruned;
   }
 
-  /** The newest version of each file whose number is greater than `after`, in order of the numbers. */
+  /** Lists the newest version of each file whose number is above `after`, sorted by number. */
   async list(after: bigint, limit: number): Promise<BlockVersion[]> {
     const { items } = await this.#deps.kv.range(prefixRange(blockKeys.files()), {
       after: blockKeys.file(after),
@@ -168,7 +167,7 @@ export class NumberedFiles {
     return items.map(({ value }) => decodeBlockVersion(value));
   }
 
-  /** Deletes the file with all its versions; the newest goes last, so an interruption leaves a whole file. `not_found` if there is none. */
+  /** Deletes all versions, the newest last, so that an interruption leaves a readable file. Throws `not_found`. */
   async remove(ino: bigint): Promise<void> {
     const { kv, store, retention } = this.#deps;
     const removePage = async (): Promise<'removed' | 'more' | undefined> => {
@@ -183,10 +182,10 @@ export class NumberedFiles {
       });
       if (!succeeded) return undefined;
       const roots = [row, ...items.map(({ value }) => decodeBlockVersion(value))].map(({ tree }) => tree.blob);
-      retention.release(blocksNeed(store, roots));
+      retention.release(blocksReferrer(store, roots));
       return more ? 'more' : 'removed';
     };
-    await this.#turns.hold(`${ino}`, async () => {
+    await this.#locks.hold(`${ino}`, async () => {
       while ((await untilCommitted(this.#deps, removePage)) === 'more');
     });
   }
@@ -208,7 +207,7 @@ export class NumberedFiles {
       const found = await kv.get(key);
       const before = found && decodeBlockVersion(found.value);
       const after = await change(before).catch(async (error: unknown) => {
-        // Nodes of a version that is no longer the newest may be gone.
+        // If a newer version was committed, the nodes of this one may have been garbage-collected: retry.
         if ((await kv.get(key))?.revision === found?.revision) throw error;
       });
       if (after === undefined) return undefined;
@@ -228,8 +227,8 @@ export class NumberedFiles {
       );
       return succeeded ? latest : undefined;
     };
-    // Only writers on other servers are left to be faster.
-    return this.#turns.hold(`${ino}`, () => untilCommitted(this.#deps, attempt));
+    // The lock serializes local writers, so only writers on other servers can cause a retry.
+    return this.#locks.hold(`${ino}`, () => untilCommitted(this.#deps, attempt));
   }
 
   async #read(ino: bigint): Promise<{ readonly item: KeyValue; readonly row: BlockVersion }> {
@@ -240,15 +239,15 @@ export class NumberedFiles {
   }
 }
 
-/** Clients that forget to say which file say 0, and would all write into one. */
+/** Rejects 0, the protobuf default: all clients that omit `ino` would write to the same file. */
 function checkIno(ino: bigint): void {
-  if (ino === 0n) throw new CairnError('invalid_argument', 'which file? Its number, `ino`, is 0 or missing');
+  if (ino === 0n) throw new CairnError('invalid_argument', 'ino (the file number) is required and must not be 0');
 }
 
 function noFile(ino: bigint): CairnError {
-  return new CairnError('not_found', `there is no file ${ino}`);
+  return new CairnError('not_found', `file ${ino} not found`);
 }
 
 function beyondEnd(): CairnError {
-  return new CairnError('out_of_range', `a file has room for ${blockIndexEnd} blocks`);
+  return new CairnError('out_of_range', `a file can have at most ${blockIndexEnd} blocks`);
 }

@@ -1,5 +1,5 @@
-// Memory in which a chunk is gathered. It grows with what has come, so that a thousand
-// slow uploads hold little. Beyond a small size, it grows only if the budget grants it.
+// Buffers one incoming chunk. It grows on demand, so that many slow uploads use little memory. Growth beyond
+// `bufferedChunkBytesMin` is charged to a shared budget.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { limits } from '../../base/limits.js';
@@ -18,7 +18,7 @@ export class ChunkBuffer {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** Copies the bytes into the buffer. Returns false if there is no room for them. */
+  /** Copies the bytes into the buffer. Returns false if the size limit or the budget does not allow it. */
   append(bytes: Uint8Array): boolean {
     const needed = this.#length + bytes.length;
     if (needed > this.#buffer.length && !this.#grow(needed)) return false;
@@ -40,12 +40,12 @@ export class ChunkBuffer {
     return true;
   }
 
-  /** Empties the buffer, but keeps its memory for another chunk. */
+  /** Empties the buffer, but keeps its memory for reuse. */
   clear(): void {
     this.#length = 0;
   }
 
-  /** Gives the memory back. May be called again. */
+  /** Returns the memory to the budget. Idempotent. */
   release(): void {
     this.#budget.give(this.#taken);
     this.#taken = 0;

@@ -1,4 +1,4 @@
-// Where the bytes of a chunk go for which there is no room in memory.
+// The destination of a chunk that does not fit in memory.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
@@ -6,15 +6,14 @@ import { CairnError } from '../../base/errors.js';
 import { PieceChannel } from './piece-channel.js';
 
 export interface ChunkSpill {
-  /** The bytes may change when this resolves. Calls must not overlap. */
+  /** The caller may reuse `bytes` once this resolves. Calls must not overlap. */
   append(bytes: Uint8Array): Promise<void>;
   /** Stores the chunk. Resolves when it is durable. */
   finish(): Promise<Digest>;
-  /** Leaves nothing behind. */
   discard(): Promise<void>;
 }
 
-/** Writes the chunk straight into the store. */
+/** Streams the chunk directly into the store. */
 export class StoreSpill implements ChunkSpill {
   readonly #pieces = new PieceChannel();
   readonly #stop = new AbortController();
@@ -24,7 +23,7 @@ export class StoreSpill implements ChunkSpill {
     this.#writing = store
       .write(this.#pieces, { collectable: true, signal: this.#stop.signal })
       .then(({ digest }) => digest);
-    // A failed write is reported by `finish`; until then it must not count as unhandled.
+    // `finish` reports a failed write. Until then, avoid an unhandled rejection and unblock `append`.
     this.#writing.catch(() => this.#pieces.return());
   }
 
@@ -38,7 +37,7 @@ export class StoreSpill implements ChunkSpill {
   }
 
   async discard(): Promise<void> {
-    this.#stop.abort(new CairnError('canceled', 'the upload ended early'));
+    this.#stop.abort(new CairnError('canceled', 'the upload was interrupted'));
     await this.#writing.catch(() => {});
   }
 }

@@ -1,7 +1,6 @@
-// Cuts a stream into chunks, stores them, and builds their manifest. A chunk is gathered in
-// memory, so that it is written only if the store does not have it yet. If memory is short, or
-// the chunk too large, its bytes are passed on as they come. The SHA-256 of each chunk is
-// computed in the same pass. Some chunks are on their way to the disk while the next is gathered.
+// Splits a byte stream into chunks (fixed-size or content-defined), stores them, and builds their manifest. Each chunk
+// is buffered, so that it is written only if the store lacks it. If memory is short or the chunk is too large, it is
+// spilled as it arrives. Each chunk's SHA-256 is computed in the same pass, and writes overlap with buffering.
 
 import { createHash, type Hash } from 'node:crypto';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -21,11 +20,11 @@ export interface ChunkWriterDeps {
   readonly chunking: Chunking;
   readonly budget: ByteBudget;
   readonly openSpill: () => Promise<ChunkSpill>;
-  /** Has the file's earlier chunks, if there are any. */
+  /** Holds the file's earlier chunks, when an upload is resumed. */
   readonly builder?: ManifestBuilder | undefined;
 }
 
-/** The chunk that is coming in. */
+/** The chunk being received. */
 interface OpenChunk {
   readonly sha256: Hash;
   readonly buffer: ChunkBuffer;
@@ -40,8 +39,8 @@ export class ChunkWriter {
   readonly #builder: ManifestBuilder;
   readonly #writes: Promise<void>[] = [];
   #open: OpenChunk | undefined;
-  /** The buffer of a stored chunk, kept for another one, since new memory costs more. */
-  #spare: ChunkBuffer | undefined;
+  /** The buffer of a stored chunk, kept for reuse to avoid an allocation. */
+  #idleBuffer: ChunkBuffer | undefined;
 
   constructor(deps: ChunkWriterDeps) {
     this.#deps = deps;
@@ -49,23 +48,23 @@ export class ChunkWriter {
     this.#builder = deps.builder ?? new ManifestBuilder(deps.store);
   }
 
-  /** Has all whole chunks of the file so far. They are durable after `settle`. */
+  /** Holds all complete chunks so far. They are durable after `settle`. */
   get builder(): ManifestBuilder {
     return this.#builder;
   }
 
-  /** How many bytes came after the last whole chunk. */
+  /** The number of bytes after the last complete chunk. */
   get openBytes(): number {
     return (this.#open?.size ?? 0) + this.#cutter.rest().length;
   }
 
-  /** SHA-256 of the bytes after the last whole chunk. */
+  /** SHA-256 of the bytes after the last complete chunk. */
   openSha256(): Uint8Array {
     const sha256 = this.#open?.sha256.copy() ?? createHash('sha256');
     return sha256.update(this.#cutter.rest()).digest();
   }
 
-  /** The bytes after the last whole chunk, from `position` on. Spilled bytes are not in memory and cannot be asked for. */
+  /** The bytes after the last complete chunk, starting at `position`, which must be past any spilled bytes. */
   openBytesFrom(position: number): Uint8Array[] {
     const { buffer, spill, size } = this.#open ?? { buffer: undefined, spill: undefined, size: 0 };
     assert(spill === undefined || position >= size, 'spilled bytes are not in memory');
@@ -73,40 +72,40 @@ export class ChunkWriter {
     return buffer === undefined ? [rest] : [buffer.bytes.subarray(Math.min(position, buffer.bytes.length)), rest];
   }
 
-  /** The bytes may change when this resolves. */
+  /** The caller may reuse `bytes` once this resolves. */
   async take(bytes: Uint8Array): Promise<void> {
     for (const { bytes: piece, ends } of this.#cutter.push(bytes)) {
-      await this.#gather(piece);
+      await this.#append(piece);
       if (ends) await this.#endChunk();
     }
   }
 
-  /** Resolves when all whole chunks are durable. */
+  /** Resolves when all complete chunks are durable. */
   async settle(): Promise<void> {
     await Promise.all(this.#writes);
     this.#writes.length = 0;
   }
 
-  /** Ends the last chunk and the manifest. Resolves when all chunks and the manifest are durable. */
+  /** Completes the last chunk and the manifest. Resolves when both, and all earlier chunks, are durable. */
   async finish(): Promise<Manifest> {
-    await this.#gather(this.#cutter.rest());
+    await this.#append(this.#cutter.rest());
     if (this.#open !== undefined) await this.#endChunk();
     const [manifest] = await Promise.all([this.#builder.finish(), this.settle()]);
-    this.#dropSpare();
+    this.#releaseIdleBuffer();
     return manifest;
   }
 
-  /** Ends the work under way. Chunks that are stored stay. */
+  /** Drops the open chunk and waits for in-flight writes. Chunks already stored are not deleted. */
   async discard(): Promise<void> {
     const open = this.#open;
     this.#open = undefined;
     open?.buffer.release();
     await open?.spill?.discard();
     await Promise.allSettled(this.#writes);
-    this.#dropSpare();
+    this.#releaseIdleBuffer();
   }
 
-  async #gather(bytes: Uint8Array): Promise<void> {
+  async #append(bytes: Uint8Array): Promise<void> {
     if (bytes.length === 0) return;
     this.#open ??= this.#openChunk();
     const open = this.#open;
@@ -114,7 +113,7 @@ export class ChunkWriter {
     open.size += bytes.length;
     while (open.spill === undefined) {
       if (open.buffer.append(bytes)) return;
-      if (this.#spare !== undefined) this.#dropSpare();
+      if (this.#idleBuffer !== undefined) this.#releaseIdleBuffer();
       else if (this.#writes.length > 0 && open.size <= limits.bufferedChunkBytesMax) await this.#writes.shift();
       else await this.#spill(open);
     }
@@ -122,14 +121,14 @@ export class ChunkWriter {
   }
 
   #openChunk(): OpenChunk {
-    const buffer = this.#spare ?? new ChunkBuffer(this.#deps.budget);
-    this.#spare = undefined;
+    const buffer = this.#idleBuffer ?? new ChunkBuffer(this.#deps.budget);
+    this.#idleBuffer = undefined;
     return { sha256: createHash('sha256'), buffer, spill: undefined, size: 0 };
   }
 
-  #dropSpare(): void {
-    this.#spare?.release();
-    this.#spare = undefined;
+  #releaseIdleBuffer(): void {
+    this.#idleBuffer?.release();
+    this.#idleBuffer = undefined;
   }
 
   async #spill(open: OpenChunk): Promise<void> {
@@ -153,7 +152,7 @@ export class ChunkWriter {
 
   #store({ digest }: Chunk, buffer: ChunkBuffer): void {
     const write = this.#write(digest, buffer);
-    // A failure is thrown where the write is awaited; until then it must not count as unhandled.
+    // The error surfaces where the write is awaited. Until then, avoid an unhandled rejection.
     write.catch(() => {});
     this.#writes.push(write);
   }
@@ -161,14 +160,14 @@ export class ChunkWriter {
   async #write(digest: Chunk['digest'], buffer: ChunkBuffer): Promise<void> {
     const { store } = this.#deps;
     try {
-      // A small one is not worth the question: the store writes it only if it does not have it.
+      // Skip the lookup for a small chunk: the store deduplicates the write anyway.
       const isSmall = digest.size <= limits.packedBlobBytesMax;
       const [held] = isSmall ? [] : await store.stat([digest.hash], { intent: 'hold' });
       if (held === undefined) await store.write(buffer.bytes, { expect: digest, collectable: true });
     } finally {
       buffer.clear();
-      this.#dropSpare();
-      this.#spare = buffer;
+      this.#releaseIdleBuffer();
+      this.#idleBuffer = buffer;
     }
   }
 }

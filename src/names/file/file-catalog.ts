@@ -1,17 +1,16 @@
-// Names, ids and versions of files: the part of a file that is metadata. A change is one
-// transaction over all rows that it touches, on condition that they still are as they were read.
-// If another change came first, everything is read again. One catalog serves all who change files
-// in this process, so that none of them is outrun by the others again and again.
+// The metadata of files: names, ids and versions. Changes use optimistic concurrency: each is one transaction,
+// conditional on the rows that it read, and is retried on conflict. All writers in a process share one catalog, so that
+// it can keep them from starving each other.
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { checkKeepRule, type KeepRule, unkept } from '../../base/keep-rule.js';
 import { limits } from '../../base/limits.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
-import { isTooFew, readCounts, sumCounts } from './file-counts.js';
+import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import type { FileCounts, FileInfo, PageOf, PageRequest } from './file-info.js';
 import { FileRemover } from './file-remover.js';
-import { manifestsNeed } from './file-roots.js';
+import { manifestsReferrer } from './file-roots.js';
 import {
   decodeCounts,
   decodeFileRow,
@@ -24,7 +23,7 @@ import {
   noFiles,
   type VersionRow,
 } from './file-rows.js';
-import { ListMarks } from './list-marks.js';
+import { ListCursors } from './list-marks.js';
 import type { FoundVersion } from './open-file.js';
 import { readPage, resolvePage } from './page.js';
 import { type FoundFile, foundFile, putVersions } from './put-versions.js';
@@ -33,7 +32,6 @@ import { type Condition, type NewVersion, nextVersion, VersionAdder, type Versio
 export interface PruneOptions {
   /** Only versions older than this one. */
   readonly before?: number | undefined;
-  /** Removes nothing. */
   readonly isQuestion?: boolean | undefined;
 }
 
@@ -41,7 +39,7 @@ export class FileCatalog {
   readonly #deps: VersionAdderDeps;
   readonly #adder: VersionAdder;
   readonly #remover: FileRemover;
-  readonly #marks = new ListMarks();
+  readonly #cursors = new ListCursors();
 
   constructor(deps: VersionAdderDeps) {
     this.#deps = deps;
@@ -53,12 +51,11 @@ export class FileCatalog {
     });
   }
 
-  /** See `VersionAdder.add`. */
   add(added: NewVersion): Promise<FileInfo> {
     return this.#adder.add(added);
   }
 
-  /** Fails if `add` would fail now, so that no client sends bytes in vain. */
+  /** Fails early if `add` would fail now, before the client uploads anything. */
   checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
     return this.#adder.checkNew(added);
   }
@@ -89,28 +86,28 @@ export class FileCatalog {
   }
 
   /**
-   * Sorted by the bytes of the names. The first call for a prefix must count all names with it, and
-   * pass over those on earlier pages. As long as no file changes, later calls continue from there.
+   * Lists files sorted by the bytes of their names. The first call for a prefix counts all matching names and scans the
+   * earlier pages. Later calls resume from cached cursors, until any file changes.
    */
   async list(prefix: string, request: PageRequest): Promise<PageOf<FileInfo>> {
     const { page, pageSize, skip } = resolvePage(request);
     const { kv } = this.#deps;
     const range = prefixRange(fileKeys.byName(prefix));
     const { revision, counts } = await this.#allCounts();
-    this.#marks.turnTo(revision);
-    const total = prefix === '' ? counts.files : (this.#marks.total(prefix) ?? (await kv.count(range)));
-    const found = await readPage(kv, range, { page, pageSize, skip }, this.#marks.nearest(prefix, skip));
-    this.#marks.remember(revision, prefix, total, skip + found.length, found.at(-1)?.key);
+    this.#cursors.setRevision(revision);
+    const total = prefix === '' ? counts.files : (this.#cursors.total(prefix) ?? (await kv.count(range)));
+    const found = await readPage(kv, range, { page, pageSize, skip }, this.#cursors.nearest(prefix, skip));
+    this.#cursors.remember(revision, prefix, total, skip + found.length, found.at(-1)?.key);
     const items = found.map(({ value }) => decodeFileRow(value)).map((row) => fileInfo(row, row.latest));
     return { items, total, page, pageSize };
   }
 
-  /** The newest version comes first. Throws `not_found` if there is no such file. */
+  /** Lists versions, newest first. Throws `not_found` if there is no such file. */
   async versions(fileId: string, request: PageRequest): Promise<PageOf<FileInfo>> {
     const { page, pageSize, skip } = resolvePage(request);
     const { row } = await this.#readById(fileId);
     const { latest, versions: total } = row;
-    // Where no version was removed, the numbers say where a page begins. Otherwise those before it are passed over.
+    // If no version was pruned, the page's first version can be computed. Otherwise scan the earlier pages.
     let left = total === latest.version ? 0 : skip;
     const items: FileInfo[] = [];
     for await (const version of this.#newestFirst(fileId, latest.version - skip + left)) {
@@ -121,7 +118,7 @@ export class FileCatalog {
     return { items, total, page, pageSize };
   }
 
-  /** From this version on. */
+  /** Yields the versions numbered `from` and below. */
   async *#newestFirst(fileId: string, from: number): AsyncGenerator<VersionRow> {
     const step = limits.filesPageCountMax;
     for (let newest = from; newest > 0; newest -= step) {
@@ -145,7 +142,7 @@ export class FileCatalog {
     return pruned;
   }
 
-  /** Whether they were removed: not, when the file or its counts changed since they were read. The latest version must stay. */
+  /** Returns false if the file or its counters changed since they were read. `versions` must exclude the latest. */
   async #remove({ item, row }: FoundFile, versions: readonly VersionRow[]): Promise<boolean> {
     const { fileId, name } = row;
     const counts = await readCounts(this.#deps.kv, fileId);
@@ -153,7 +150,7 @@ export class FileCatalog {
     const [chunks, bytes] = [sumOf('chunkCount'), sumOf('bytes')];
     const less = { files: 0, versions: -versions.length, chunks: -chunks, bytes: -bytes };
     const left = sumCounts(counts.counts, less);
-    if (isTooFew(left)) return false;
+    if (hasNegativeCount(left)) return false;
     const value = encodeFileRow({
       ...row,
       versions: row.versions - versions.length,
@@ -181,14 +178,14 @@ export class FileCatalog {
 
   #release(manifests: readonly BlobHash[]): void {
     const { store, retention } = this.#deps;
-    retention.release(manifestsNeed(store, manifests));
+    retention.release(manifestsReferrer(store, manifests));
   }
 
   async counts(): Promise<FileCounts> {
     return (await this.#allCounts()).counts;
   }
 
-  /** The counts of all files together, with the revision of the last change of any file. */
+  /** Sums the counter rows. `revision` is that of the last change to any file. */
   async #allCounts(): Promise<{ readonly revision: number; readonly counts: FileCounts }> {
     const { items } = await this.#deps.kv.range(prefixRange(fileKeys.counts()));
     const revision = items.reduce((latest, item) => Math.max(latest, item.revision), 0);
@@ -201,7 +198,7 @@ export class FileCatalog {
 
   async #readById(fileId: string): Promise<FoundFile> {
     const found = isFileId(fileId) ? await this.#read(fileKeys.byId(fileId)) : undefined;
-    if (found === undefined) throw notFound(`there is no file ${JSON.stringify(fileId)}`, fileId);
+    if (found === undefined) throw notFound(`file ${JSON.stringify(fileId)} not found`, fileId);
     return found;
   }
 

@@ -1,18 +1,18 @@
-// The counts of files: how they are read and added up.
+// Reads and sums the sharded counters of files, versions, chunks and bytes.
 
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import type { FileCounts } from './file-info.js';
 import { decodeCounts, fileKeys } from './file-rows.js';
 
-/** One of the rows over which the counts are spread. */
+/** One counter shard. */
 export interface CountsRow {
   readonly key: Uint8Array;
-  /** As it was read; undefined as long as there is none. */
+  /** The row as read; undefined if it does not exist yet. */
   readonly item: KeyValue | undefined;
   readonly counts: FileCounts;
 }
 
-/** The row in which this file is counted. */
+/** Reads the shard that counts this file. */
 export async function readCounts(kv: Pick<KvStore, 'get'>, fileId: string): Promise<CountsRow> {
   const key = fileKeys.countsOf(fileId);
   const item = await kv.get(key);
@@ -28,7 +28,7 @@ export function sumCounts(a: FileCounts, b: FileCounts): FileCounts {
   };
 }
 
-/** The counts are later than the file that was subtracted: another change came in between. */
-export function isTooFew({ files, versions, chunks, bytes }: FileCounts): boolean {
+/** A negative count means that a concurrent change came between reading the file and reading its counters. */
+export function hasNegativeCount({ files, versions, chunks, bytes }: FileCounts): boolean {
   return Math.min(files, versions, chunks, bytes) < 0;
 }

@@ -1,21 +1,21 @@
-// What the faces are told of files. Times are milliseconds since the Unix epoch.
+// The descriptions of files that protocol handlers receive. Times are milliseconds since the Unix epoch.
 
 import type { BlobHash } from '../../base/digest.js';
 import type { PlacedChunk } from '../../format/chunk/manifest-reader.js';
 
-/** One version of a file; unless another was asked for, the latest. */
+/** One version of a file, by default the latest. */
 export interface FileInfo {
-  /** `f_` and 16 hex digits. Names the file for all its life, whatever its versions. */
+  /** `f_` and 16 hex digits. The same for all versions of the file. */
   readonly fileId: string;
   readonly name: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly version: number;
   /** Bytes. */
   readonly size: number;
   readonly chunkCount: number;
-  /** As the upload said it; undefined when it said nothing. */
+  /** As given by the uploader, if at all. */
   readonly contentType: string | undefined;
-  /** The root of this version's manifest: equal ones mean equal bytes, so it serves as an entity tag. */
+  /** The manifest's root hash. Equal hashes imply equal content, so it serves as the ETag. */
   readonly manifest: BlobHash;
   /** When the file's first version was stored. */
   readonly createdAt: number;
@@ -23,13 +23,13 @@ export interface FileInfo {
   readonly modifiedAt: number;
 }
 
-/** The answer to an upload. */
+/** The result of an upload. */
 export interface StoredFile extends FileInfo {
-  /** The first chunks, at most `uploadChunksListedCountMax`; the others page by `FileService.chunks`. */
+  /** The first `uploadChunksListedCountMax` chunks at most. `FileService.chunks` lists the rest. */
   readonly chunks: readonly PlacedChunk[];
 }
 
-/** Pages count from 1. Beyond the last one there are no items. */
+/** Pages are numbered from 1. A page past the end is empty. */
 export interface PageRequest {
   /** 1 when absent; `invalid_argument` below 1. */
   readonly page?: number | undefined;
@@ -42,11 +42,11 @@ export interface PageOf<T> {
   /** The number of items on all pages together. */
   readonly total: number;
   readonly page: number;
-  /** What was asked for, clamped. */
+  /** The requested size, clamped to the maximum. */
   readonly pageSize: number;
 }
 
-/** Over all files and all their versions. A chunk counts as often as manifests list it. */
+/** Totals over all versions of all files. A chunk is counted once for each manifest entry. */
 export interface FileCounts {
   readonly files: number;
   readonly versions: number;

@@ -1,14 +1,14 @@
-// Deletes files with all their versions, on condition that each still is as it was read.
+// Deletes files with all their versions, using optimistic concurrency and group commit.
 //
-// Files that came together are counted in one row, and often go together. So deletions wait for those of the same row that are under
-// way, and then share a transaction. Each has an answer of its own. Where the transaction meets a change by somebody else, the first
-// of them goes on alone, so that a file that changes all the time makes no other deletion fail.
+// Files uploaded together share a counter shard and are often deleted together. So deletions queue behind the in-flight
+// transaction of their shard and share the next one, but succeed or fail individually. After a conflict, the first
+// deletion is retried alone, so that one frequently changing file cannot fail the others.
 
 import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import { nextKey, prefixRange, unchanged } from '../../meta/keys.js';
 import type { KeyValue, KvStore, Operation } from '../../meta/kv.js';
-import { isTooFew, readCounts, sumCounts } from './file-counts.js';
+import { hasNegativeCount, readCounts, sumCounts } from './file-counts.js';
 import { countsRowOf, decodeVersionRow, encodeCounts, type FileRow, fileInfo, fileKeys } from './file-rows.js';
 import type { FoundFile } from './put-versions.js';
 import type { Condition, VersionAdder } from './version-adder.js';
@@ -18,11 +18,11 @@ export interface FileRemoverDeps {
   readonly adder: Pick<VersionAdder, 'change'>;
   /** Throws `not_found` if there is no such file. */
   readonly read: (fileId: string) => Promise<FoundFile>;
-  /** Told the manifests of versions that are gone. */
+  /** Called with the manifests of the deleted versions. */
   readonly release: (manifests: readonly BlobHash[]) => void;
 }
 
-/** It waits until it is resolved or rejected. */
+/** A queued deletion. Settling it removes it from the queue. */
 interface Removal {
   readonly fileId: string;
   readonly when: Condition | undefined;
@@ -36,7 +36,7 @@ interface AllowedRemoval extends FoundFile {
 
 export class FileRemover {
   readonly #deps: FileRemoverDeps;
-  /** By rows of counts, in the order of the calls. Needs no limit of its own: each belongs to a request. */
+  /** One FIFO queue per counter shard. The limit on concurrent requests bounds their length. */
   readonly #waiting = new Map<string, Set<Removal>>();
 
   constructor(deps: FileRemoverDeps) {
@@ -45,11 +45,11 @@ export class FileRemover {
 
   /** Throws `not_found` if there is no such file. */
   async delete(fileId: string, when?: Condition): Promise<void> {
-    const row = await this.#removeInTurn(fileId, when);
-    if (!goesWhole(row)) await this.#deleteVersions(fileId);
+    const row = await this.#enqueue(fileId, when);
+    if (!fitsOneTxn(row)) await this.#deleteVersions(fileId);
   }
 
-  #removeInTurn(fileId: string, when: Condition | undefined): Promise<FileRow> {
+  #enqueue(fileId: string, when: Condition | undefined): Promise<FileRow> {
     const countsRow = countsRowOf(fileId);
     const waiting = this.#waiting.get(countsRow) ?? new Set();
     return new Promise((resolve, reject) => {
@@ -80,7 +80,7 @@ export class FileRemover {
     this.#waiting.delete(countsRow);
   }
 
-  /** Rejects the others, but for those that have to wait because one transaction would delete too many versions. */
+  /** Rejects the removals that fail their checks, and leaves queued those that exceed the transaction's limit. */
   async #readAllowed(removals: readonly Removal[]): Promise<AllowedRemoval[]> {
     const read = async (removal: Removal): Promise<AllowedRemoval[]> => {
       try {
@@ -99,7 +99,7 @@ export class FileRemover {
     });
   }
 
-  /** Whether they were removed: not, when one of the files or their counts changed since they were read. */
+  /** Returns false if a file or the counters changed since they were read. */
   async #remove(files: readonly AllowedRemoval[]): Promise<boolean> {
     if (files.length === 0) return true;
     const { kv, release } = this.#deps;
@@ -108,8 +108,8 @@ export class FileRemover {
     const left = rows
       .map(({ versions, chunks, bytes }) => ({ files: -1, versions: -versions, chunks: -chunks, bytes: -bytes }))
       .reduce(sumCounts, counts.counts);
-    if (isTooFew(left)) return false;
-    const manifests = await Promise.all(rows.filter(goesWhole).map((row) => this.#manifestsOf(row)));
+    if (hasNegativeCount(left)) return false;
+    const manifests = await Promise.all(rows.filter(fitsOneTxn).map((row) => this.#manifestsOf(row)));
     const { succeeded } = await kv.txn({
       compares: [...files.map(({ item }) => unchanged(item.key, item)), unchanged(counts.key, counts.item)],
       success: [...rows.flatMap(deletesOf), { kind: 'put', key: counts.key, value: encodeCounts(left) }],
@@ -133,7 +133,7 @@ export class FileRemover {
     return roots;
   }
 
-  /** Of a file that is gone, so that nobody can find them any more. */
+  /** Deletes the version rows of a file whose own rows are already deleted, so clients cannot see them. */
   async #deleteVersions(fileId: string): Promise<void> {
     const { kv, release } = this.#deps;
     for (let more = true; more; ) {
@@ -147,7 +147,7 @@ export class FileRemover {
   }
 }
 
-/** The first ones, as long as they are for different files. */
+/** Takes from the front of the queue, stopping before a second removal of the same file. */
 function take(waiting: Iterable<Removal>, countMax: number): Removal[] {
   const taken = new Map<string, Removal>();
   for (const removal of waiting) {
@@ -158,16 +158,16 @@ function take(waiting: Iterable<Removal>, countMax: number): Removal[] {
 }
 
 /** Whether one transaction can delete all versions of the file. */
-function goesWhole({ versions }: FileRow): boolean {
+function fitsOneTxn({ versions }: FileRow): boolean {
   return versions <= limits.kvDeletedCountMax;
 }
 
 function deletesOf(row: FileRow): Operation[] {
   const { fileId, name, versions, latest } = row;
   const ranges = [{ start: fileKeys.byId(fileId) }, { start: fileKeys.byName(name) }];
-  // All other transactions wait while the keys of a range are looked for.
+  // Prefer a point delete: a range delete scans for keys, which blocks all other transactions.
   if (versions === 1) ranges.push({ start: fileKeys.version(fileId, latest.version) });
-  else if (goesWhole(row)) ranges.push(prefixRange(fileKeys.versions(fileId)));
+  else if (fitsOneTxn(row)) ranges.push(prefixRange(fileKeys.versions(fileId)));
   return ranges.map((range) => ({ kind: 'delete', range }));
 }
 

@@ -1,4 +1,4 @@
-// What versions of files and uploads under way need: their chunks, the nodes of their manifests, and bytes that are no chunk yet.
+// GC roots of file versions and unfinished uploads. They reference chunks, manifest nodes and upload tails.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, parseHash } from '../../base/digest.js';
@@ -23,8 +23,8 @@ export function fileRoots({ store, kv }: RootDeps): RootKind {
   };
   return {
     prefix: versionsPrefix,
-    // A group has the files whose ids, which are random, begin with the same five digits after `f_`: one of a million, so that few
-    // others are read again when it is deleted, and never more groups than a million.
+    // Groups files by the first five hex digits of their random ids. That caps the groups at about a million, and
+    // deleting a file rescans only the few others in its group.
     groupOf: (key) => key.slice(0, versionsPrefix.length + 7),
     holder: ({ key }) => ({ kind: 'file', id: idOf(key), name: () => nameOf(idOf(key)) }),
     root({ key, value }) {
@@ -46,7 +46,7 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
     root({ key, value }) {
       const uploadId = keyText(key).slice(chunksPrefix.length);
       return {
-        mark: savedNeed(store, value).mark,
+        mark: savedUploadReferrer(store, value).mark,
         async describe() {
           const upload = await kv.get(uploadKeys.session(uploadId));
           const name = upload === undefined ? '' : ` of ${JSON.stringify(decodeUploadRow(upload.value).name)}`;
@@ -72,8 +72,8 @@ export function uploadRoots({ store, kv }: RootDeps): RootKind[] {
   return [uploads, tails];
 }
 
-/** What versions of files need, by the roots of their manifests. */
-export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
+/** The references of the file versions with these manifest roots. */
+export function manifestsReferrer(store: Pick<BlobStore, 'open'>, roots: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -83,8 +83,8 @@ export function manifestsNeed(store: Pick<BlobStore, 'open'>, roots: readonly Bl
   };
 }
 
-/** What an upload needs, according to the saved nodes of its manifest. */
-export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Referrer {
+/** The references of an upload session, from the saved nodes of its manifest. */
+export function savedUploadReferrer(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
@@ -94,15 +94,15 @@ export function savedNeed(store: Pick<BlobStore, 'open'>, saved: Uint8Array): Re
   };
 }
 
-/** What an upload under way needs at the moment when `mark` is called. */
-export function builderNeed(store: Pick<BlobStore, 'open'>, builder: ManifestBuilder): Referrer {
+/** The references of an upload in progress, evaluated on each call of `mark`. */
+export function builderReferrer(store: Pick<BlobStore, 'open'>, builder: ManifestBuilder): Referrer {
   return {
     async mark(marks) {
       const { stored, open, nodes } = builder.soFar;
       for (const node of nodes) marks.add(node);
       for (const { digest } of open) marks.add(digest.hash);
       const roots = stored.map(({ root }) => root);
-      return manifestsNeed(store, roots).mark(marks);
+      return manifestsReferrer(store, roots).mark(marks);
     },
   };
 }

@@ -1,5 +1,5 @@
-// How files lie in the metadata (docs/FORMATS.md, "Files in the metadata"). A file's row stands under its id and under its
-// name, the same bytes twice, and changes with every version; each version has a row of its own.
+// The metadata rows of files (docs/reference/formats.md, "Files in the metadata"). A file's row is stored twice, under
+// its id and under its name, and changes with every version. Each version also has its own row.
 
 import { formatHash, parseHash } from '../../base/digest.js';
 import { assert } from '../../base/errors.js';
@@ -21,7 +21,7 @@ export interface FileRow {
   readonly name: string;
   readonly createdAt: number;
   readonly latest: VersionRow;
-  /** How many versions there are: fewer than the number of the latest when old ones were removed. */
+  /** The number of versions, which is less than `latest.version` once some are pruned. */
   readonly versions: number;
   /** Sums over all versions. */
   readonly chunks: number;
@@ -40,7 +40,7 @@ export const fileKeys = {
   countsOf: (fileId: string) => textKey(`file/count/${countsRowOf(fileId)}`),
 };
 
-/** Counts are spread over 256 rows, so that uploads at the same time seldom meet at one. */
+/** The counters are sharded over 256 rows, so that concurrent uploads rarely conflict. */
 export function countsRowOf(fileId: string): string {
   return fileId.slice(2, 4);
 }
@@ -78,7 +78,7 @@ interface FileJson {
   readonly name: string;
   readonly created: number;
   readonly latest: VersionJson;
-  /** Absent when none was removed. */
+  /** Absent if no version was pruned. */
   readonly versions?: number | undefined;
   readonly chunks: number;
   readonly bytes: number;
@@ -121,7 +121,7 @@ export function decodeFileRow(value: Uint8Array): FileRow {
 }
 
 export function encodeCounts(counts: FileCounts): Uint8Array {
-  assert(counts.files >= 0 && counts.chunks >= 0, 'nothing is deleted twice');
+  assert(counts.files >= 0 && counts.chunks >= 0, 'file counters must not be negative');
   return encodeJsonRow(counts);
 }
 

@@ -1,7 +1,6 @@
-// Files with names and versions, whose bytes are chunks in a blob store. The store has the chunks
-// and the manifests, the metadata has the names and versions. A version is added only when
-// everything that it needs is durable, so readers never see an incomplete one. Deleting a file
-// deletes its rows in the metadata. Its chunks are then collected, unless something else needs them.
+// Named, versioned files. Chunks and manifests are in the blob store; names and versions are in the metadata. A version
+// is committed only after all its blobs are durable, so readers never see an incomplete one. Deleting a file deletes
+// its rows, and GC then deletes the chunks that are no longer reachable.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -23,7 +22,7 @@ import { ChunkWriter } from './chunk-writer.js';
 import { FileCatalog, type PruneOptions } from './file-catalog.js';
 import type { FileCounts, FileInfo, PageOf, PageRequest, StoredFile } from './file-info.js';
 import { checkContentType, checkFileName } from './file-name.js';
-import { builderNeed, manifestsNeed } from './file-roots.js';
+import { builderReferrer, manifestsReferrer } from './file-roots.js';
 import { chunksPage, firstChunksOfNew, listChunks } from './list-chunks.js';
 import { type FolderPage, type FolderRequest, listFolder } from './list-folder.js';
 import { MinReplicasStore } from './min-replicas-store.js';
@@ -39,37 +38,37 @@ export interface FileServiceDeps {
   readonly kv: KvStore;
   readonly clock: Clock;
   readonly random: Random;
-  /** How files are cut. May change from one start to the next: manifests do not depend on it. */
+  /** May change between restarts: reading a manifest does not depend on it. */
   readonly chunking: Chunking;
-  /** Limits the memory that uploads and reads take beyond the little that each has from the start. */
+  /** Bounds the memory that uploads and reads use beyond their small initial allowance. */
   readonly budget: ByteBudget;
-  /** Shared with others who change files; by default each has its own. */
+  /** The catalog shared by all writers in the process. Defaults to a private one. */
   readonly catalog?: FileCatalog | undefined;
 }
 
 export interface UploadOptions {
   /** What to do if the name is taken: add a version (the default), or fail with `already_exists`. */
   readonly ifExists?: 'version' | 'fail' | undefined;
-  /** Called with the file that has the name: before the bytes are read, and again before the change. */
+  /** A precondition on the existing file, checked before reading the source and again before the commit. */
   readonly when?: Condition | undefined;
   readonly contentType?: string | undefined;
-  /** If there are more bytes or fewer, the upload fails with `invalid_argument`. */
+  /** The upload fails with `invalid_argument` if its size differs. */
   readonly expectedSize?: number | undefined;
-  /** On how many nodes all of its chunks must be at least: see `WriteOptions`. */
+  /** The minimum number of replicas of every chunk; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
-  /** Ends the upload with `canceled`, and no version is made. */
+  /** Aborts the upload with `canceled`, without creating a version. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface WhichVersion {
-  /** The latest, unless it is given. */
+  /** Defaults to the latest. */
   readonly version?: number | undefined;
 }
 
 export class FileService {
   readonly #deps: FileServiceDeps;
   readonly #catalog: FileCatalog;
-  /** Longest file that is stored without cutting it. */
+  /** The largest file that is stored as a single chunk without running the chunker. */
   readonly #wholeBytesMax: number;
 
   constructor(deps: FileServiceDeps) {
@@ -79,8 +78,8 @@ export class FileService {
   }
 
   /**
-   * Stores a file, or a new version of the file that has the name. Resolves when it is durable. Each piece of a stream is
-   * read before the next is asked for, and is not kept. A failed upload leaves no version, and its chunks are collected.
+   * Stores a file, or a new version if the name exists, and resolves when it is durable. A streaming source may reuse
+   * its buffer once the next piece is requested. A failed upload creates no version, and GC deletes its chunks.
    */
   async upload(
     name: string,
@@ -94,18 +93,17 @@ export class FileService {
     const store = copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
     const { deletedCount } = retention;
     const builder = new ManifestBuilder(store);
-    const need = builderNeed(store, builder);
-    const release = retention.hold(need);
+    const referrer = builderReferrer(store, builder);
+    const release = retention.hold(referrer);
     try {
       const manifest = await this.#store(store, builder, source, { expectedSize, signal });
-      // This must come before the version is added. If it failed afterwards,
-      // the client would upload the file again, although it is stored.
+      // List the chunks before the commit. A failure after it would make the client retry an upload that succeeded.
       const chunks = await firstChunksOfNew(store, manifest, builder);
       refuseWhenCanceled(signal);
       const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, deletedCount });
       return { chunks, ...info };
     } catch (error) {
-      retention.release(need);
+      retention.release(referrer);
       throw error;
     } finally {
       release();
@@ -113,8 +111,8 @@ export class FileService {
   }
 
   /**
-   * Makes a file, or its next version, of chunks that are stored already, by the root of their manifest. If the latest version has this
-   * content, it stays the latest. `failed_precondition` if some of it is missing, `too_large` if it expands to too much.
+   * Creates a file or version from a manifest whose blobs are already stored. Adds no version if the latest has the
+   * same manifest. Throws `failed_precondition` if a blob is missing, and `too_large` if the file exceeds the limits.
    */
   async addStored(
     name: string,
@@ -150,7 +148,6 @@ export class FileService {
     return (await this.find(fileId, options)).info;
   }
 
-  /** The file that has exactly this name. */
   findByName(name: string): Promise<FileInfo | undefined> {
     return this.#catalog.findByName(name);
   }
@@ -161,21 +158,18 @@ export class FileService {
     return openFile(await this.find(fileId, options), { store, budget, clock, hold: (root) => this.hold(root) });
   }
 
-  /** For those who read chunks by themselves. Throws `not_found` if there is no such file or version. */
+  /** For callers that read the chunks themselves. Throws `not_found` if there is no such file or version. */
   find(fileId: string, { version }: WhichVersion = {}): Promise<FoundVersion> {
     return this.#catalog.find(fileId, version);
   }
 
-  /** Keeps what a version needs, also when the file is deleted, until the returned function is called. */
+  /** Protects a version's blobs from GC, even if the file is deleted, until the returned function is called. */
   hold(manifest: BlobHash): () => void {
     const { store, retention } = this.#deps;
-    return retention.hold(manifestsNeed(store, [manifest]));
+    return retention.hold(manifestsReferrer(store, [manifest]));
   }
 
-  /**
-   * The latest version of each file, sorted by the UTF-8 of the names. A
-   * distant page costs more, since the names before it are passed over.
-   */
+  /** Lists each file's latest version, sorted by UTF-8 name. Later pages cost more, as earlier names are scanned. */
   async list({
     prefix = '',
     ...page
@@ -183,7 +177,7 @@ export class FileService {
     return this.#catalog.list(prefix, page);
   }
 
-  /** The files and folders right below a prefix. Pages are as long as those of `list`. */
+  /** Lists the files and folders directly under a prefix, with the same page sizes as `list`. */
   folder({
     prefix,
     after,
@@ -197,14 +191,14 @@ export class FileService {
     return this.#catalog.delete(fileId, when);
   }
 
-  /** The newest version comes first. Throws `not_found` if there is no such file. */
+  /** Lists versions, newest first. Throws `not_found` if there is no such file. */
   versions(fileId: string, page: PageRequest = {}): Promise<PageOf<FileInfo>> {
     return this.#catalog.versions(fileId, page);
   }
 
   /**
-   * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedPerTxnCountMax`, there may be more. The latest version stays. Throws `not_found` if there is no such file.
+   * Removes and returns the versions that the rule does not keep, newest first. Always keeps the latest version. If the
+   * result has `prunedPerTxnCountMax` items, call again for more. Throws `not_found` if there is no such file.
    */
   prune(fileId: string, rule: KeepRule, options?: PruneOptions): Promise<FileInfo[]> {
     return this.#catalog.prune(fileId, rule, options);
@@ -234,7 +228,7 @@ export class FileService {
     };
   }
 
-  /** Cheap, since the sums are stored and not computed. */
+  /** Cheap: it reads stored counters and scans no files. */
   counts(): Promise<FileCounts> {
     return this.#catalog.counts();
   }
@@ -266,7 +260,7 @@ async function* piecesOf(source: Uint8Array | AsyncIterable<Uint8Array>): AsyncG
     yield* source;
     return;
   }
-  // All of a large array in one turn of the event loop would hold up everybody else.
+  // Slice a large array, so that processing it does not block the event loop.
   for (let at = 0; at < source.length; at += limits.uploadSliceBytes) {
     if (at > 0) await nextTurn();
     yield source.subarray(at, at + limits.uploadSliceBytes);
@@ -275,7 +269,7 @@ async function* piecesOf(source: Uint8Array | AsyncIterable<Uint8Array>): AsyncG
 
 function wrongSize(expected: number, size: number): CairnError {
   const came = size > expected ? 'more' : `only ${size}`;
-  return new CairnError('invalid_argument', `the file was to have ${expected} bytes, but ${came} came`, {
+  return new CairnError('invalid_argument', `expected a file of ${expected} bytes, but received ${came}`, {
     subject: { kind: 'parameter', id: 'file_size' },
   });
 }

@@ -1,4 +1,4 @@
-// Pages of a manifest's chunks. They are larger than those of other lists: `uploadChunksListedCountMax` by default and at most.
+// Paginates a manifest's chunks. The default and maximum page size is `uploadChunksListedCountMax`.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { limits } from '../../base/limits.js';
@@ -12,12 +12,12 @@ export function chunksPage(request: PageRequest): ResolvedPage {
   return resolvePage(request, { pageSize: most, pageSizeMax: most });
 }
 
-/** As many as the answer to an upload lists. */
+/** Returns the chunks that an upload response lists. */
 export function firstChunks(store: Pick<BlobStore, 'open'>, manifest: Manifest): Promise<PlacedChunk[]> {
   return listChunks(store, manifest, 0, limits.uploadChunksListedCountMax);
 }
 
-/** The same for a manifest that this builder has finished. The chunks of a small one are still in memory. */
+/** Like `firstChunks`, but takes a small manifest's chunks from the builder that has just finished it. */
 export async function firstChunksOfNew(
   store: Pick<BlobStore, 'open'>,
   manifest: Manifest,
@@ -32,7 +32,7 @@ export async function firstChunksOfNew(
   });
 }
 
-/** At most `count` chunks, from the chunk with the number `from` on. */
+/** Returns at most `count` chunks, starting at index `from`. */
 export async function listChunks(
   store: Pick<BlobStore, 'open'>,
   manifest: Manifest,

@@ -1,5 +1,5 @@
-// What lies right below a prefix of file names, as in a folder. Names are names and no paths, but people put slashes into them. A
-// folder is found by its first file, and all others in it are passed over, so it costs the same however many they are.
+// Lists file names as a folder hierarchy, with `/` as the delimiter. The scan seeks past a subfolder after finding its
+// first file, so the cost does not grow with the subfolder's size.
 
 import { CairnError } from '../../base/errors.js';
 import { compareKeys, nextKey, prefixRange } from '../../meta/keys.js';
@@ -8,37 +8,37 @@ import type { FileInfo } from './file-info.js';
 import { decodeFileRow, fileInfo, fileKeys } from './file-rows.js';
 
 export interface FolderRequest {
-  /** Only names that begin with it: `photos/` for what lies in `photos`. */
+  /** For example, `photos/` lists the folder `photos`. */
   readonly prefix: string;
-  /** Only what comes behind this name, of a file or a folder. */
+  /** Start after this file or folder name. */
   readonly after?: string | undefined;
   readonly limit: number;
 }
 
-/** The latest version of a file, or the name of a folder with the slash at its end. */
+/** A file's latest version, or a folder name with its trailing slash. */
 export type FolderEntry = { readonly file: FileInfo } | { readonly folder: string };
 
 export interface FolderPage {
-  /** Sorted by the UTF-8 of their names. */
+  /** Sorted by UTF-8 name. */
   readonly entries: readonly FolderEntry[];
-  /** Whether something comes behind them. */
+  /** Whether more entries follow. */
   readonly more: boolean;
 }
 
-/** `invalid_argument` if `after` does not begin with the prefix. */
+/** Throws `invalid_argument` if `after` does not start with the prefix. */
 export async function listFolder(
   kv: Pick<KvStore, 'range'>,
   { prefix, after = '', limit }: FolderRequest,
 ): Promise<FolderPage> {
   if (after !== '' && !after.startsWith(prefix)) {
     const subject = { kind: 'parameter', id: 'after' } as const;
-    throw new CairnError('invalid_argument', `after has to begin with ${JSON.stringify(prefix)}`, { subject });
+    throw new CairnError('invalid_argument', `after must start with ${JSON.stringify(prefix)}`, { subject });
   }
   const { end } = prefixRange(fileKeys.byName(prefix));
-  let start = after === '' ? fileKeys.byName(prefix) : keyBehind(after, after.length > prefix.length);
+  let start = after === '' ? fileKeys.byName(prefix) : keyAfter(after, after.length > prefix.length);
   const entries: FolderEntry[] = [];
   for (let isMore = true; isMore && entries.length <= limit; ) {
-    // One entry too many shows that there are more.
+    // Fetch one extra entry to detect a next page.
     const page = await kv.range({ start, end }, { limit: limit + 1 - entries.length });
     for (const { key, value } of page.items) {
       if (compareKeys(key, start) < 0) continue;
@@ -47,15 +47,15 @@ export async function listFolder(
       const isInFolder = slash >= 0;
       const name = isInFolder ? row.name.slice(0, slash + 1) : row.name;
       entries.push(isInFolder ? { folder: name } : { file: fileInfo(row, row.latest) });
-      start = keyBehind(name, isInFolder);
+      start = keyAfter(name, isInFolder);
     }
     isMore = page.more;
   }
   return { entries: entries.slice(0, limit), more: entries.length > limit };
 }
 
-/** The first key behind a file, or behind all files of a folder. */
-function keyBehind(name: string, mayBeFolder: boolean): Uint8Array {
+/** The first key after a file, or after all files of a folder. */
+function keyAfter(name: string, mayBeFolder: boolean): Uint8Array {
   const key = fileKeys.byName(name);
   return mayBeFolder && name.endsWith('/') ? prefixRange(key).end! : nextKey(key);
 }

@@ -1,54 +1,53 @@
-// Remembers where the pages of a list begin, so that the next page can be read without
-// passing over all pages before it. Every change of a file also changes the revision of
-// the counts. So what is remembered is used only as long as that revision stays the same.
+// Caches the cursors of file listings, so that reading the next page does not rescan the earlier ones. Every file
+// change advances the revision of the counters, and the cache is valid for one such revision.
 
 import { limits } from '../../base/limits.js';
-import type { RangePlace } from './page.js';
+import type { RangeCursor } from './page.js';
 
-interface Marks {
+interface Cursors {
   /** How many names have the prefix. */
   total: number | undefined;
-  /** Number of names passed → key of the last of them. */
+  /** Maps a number of skipped names to the key of the last of them. */
   readonly keys: Map<number, Uint8Array>;
 }
 
-export class ListMarks {
+export class ListCursors {
   #revision = -1;
   #marked = 0;
-  readonly #marks = new Map<string, Marks>();
+  readonly #cursors = new Map<string, Cursors>();
 
-  /** Forgets what belongs to another revision than this. */
-  turnTo(revision: number): void {
+  /** Clears the cache if the revision has changed. */
+  setRevision(revision: number): void {
     if (revision !== this.#revision) this.#forget();
     this.#revision = revision;
   }
 
   total(prefix: string): number | undefined {
-    return this.#marks.get(prefix)?.total;
+    return this.#cursors.get(prefix)?.total;
   }
 
-  /** The last mark that has passed at most `skip` names. */
-  nearest(prefix: string, skip: number): RangePlace {
-    let nearest: RangePlace = { passed: 0, after: undefined };
-    for (const [passed, after] of this.#marks.get(prefix)?.keys ?? []) {
+  /** Returns the furthest cursor that skips at most `skip` names. */
+  nearest(prefix: string, skip: number): RangeCursor {
+    let nearest: RangeCursor = { passed: 0, after: undefined };
+    for (const [passed, after] of this.#cursors.get(prefix)?.keys ?? []) {
       if (passed <= skip && passed > nearest.passed) nearest = { passed, after };
     }
     return nearest;
   }
 
-  /** Does nothing if another revision has been turned to since the list was read. */
+  /** Does nothing if the cache has moved to another revision since the page was read. */
   remember(revision: number, prefix: string, total: number, passed: number, last: Uint8Array | undefined): void {
     if (revision !== this.#revision) return;
     if (this.#marked >= limits.listMarksCountMax) this.#forget();
-    const marks = this.#marks.get(prefix) ?? { total, keys: new Map() };
-    marks.total = total;
-    this.#marks.set(prefix, marks);
-    if (last !== undefined) marks.keys.set(passed, last);
+    const cursors = this.#cursors.get(prefix) ?? { total, keys: new Map() };
+    cursors.total = total;
+    this.#cursors.set(prefix, cursors);
+    if (last !== undefined) cursors.keys.set(passed, last);
     this.#marked += 1;
   }
 
   #forget(): void {
-    this.#marks.clear();
+    this.#cursors.clear();
     this.#marked = 0;
   }
 }

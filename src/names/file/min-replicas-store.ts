@@ -1,4 +1,4 @@
-// A `BlobStore` whose callers rely on so many copies of everything that they store.
+// A `BlobStore` decorator that requires a minimum number of replicas on every write and `stat`.
 
 import type {
   BlobSource,

@@ -1,5 +1,5 @@
-// Checks that all chunks of a file are still in the store. They were when the file was written, but one may have been deleted
-// since, or the servers that had it may have gone.
+// Checks that all blobs of a file are still stored. Since the upload wrote them, one may have been deleted, or its
+// replicas may have been lost.
 
 import { blobPieces } from '../../base/blob-pieces.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -10,7 +10,7 @@ import { manifestNodes } from '../../format/chunk/manifest-nodes.js';
 
 type Store = Pick<BlobStore, 'open' | 'stat' | 'write'>;
 
-/** Throws `conflict` if a chunk, or a node of the manifest, is missing. Those that are left in too few copies are stored again. */
+/** Throws `conflict` if a chunk or manifest node is missing. Rewrites those that have too few replicas. */
 export async function refuseMissingChunks(
   store: Store,
   { root }: Pick<Manifest, 'root'>,
@@ -32,11 +32,14 @@ async function storeAgain(store: Store, hash: BlobHash): Promise<void> {
     if (copy === undefined) throw deleted(hash);
     await store.write(blobPieces(copy), { expect: copy.digest, collectable: true }).finally(() => copy.close());
   } catch (error) {
-    // What is damaged counts as missing.
+    // Treat a damaged blob as missing.
     throw errorCode(error) === 'corrupt' ? deleted(hash) : error;
   }
 }
 
 function deleted(hash: BlobHash): CairnError {
-  return new CairnError('conflict', `${formatHash(hash)}, a part of the file, was deleted meanwhile: upload it again`);
+  return new CairnError(
+    'conflict',
+    `blob ${formatHash(hash)} of the file was deleted during the upload: upload the file again`,
+  );
 }

@@ -9,21 +9,18 @@ import type { FileInfo } from './file-info.js';
 import { type ReadFileDeps, readFile } from './read-file.js';
 
 export interface FileReadOptions {
-  /** Ends the reading with `canceled`. */
+  /** Aborts the read with `canceled`. */
   readonly signal?: AbortSignal | undefined;
-  /**
-   * The caller does not use a piece any more when it asks for the next, so
-   * the memory can be used again. Otherwise the pieces belong to the caller.
-   */
+  /** Allows buffer reuse: a piece is valid only until the next is requested. Otherwise the caller owns each piece. */
   readonly recycles?: true | undefined;
 }
 
-/** New versions do not change what it reads, and a deletion does not disturb a read that has begun. */
+/** Unaffected by new versions. A read that has started also survives the file's deletion. */
 export interface OpenFile {
   readonly info: FileInfo;
-  /** The bytes of a range that lies inside the file; without a range, all bytes. Fails with `corrupt` if chunks are damaged or gone. */
+  /** Reads a range within the file, by default all of it. Throws `corrupt` if a chunk is damaged or missing. */
   bytes(range?: ByteRange, options?: FileReadOptions): AsyncGenerator<Uint8Array>;
-  /** The encoded root node of the manifest. Fails with `corrupt` if it is damaged or gone. */
+  /** Returns the manifest's encoded root node. Throws `corrupt` if it is damaged or missing. */
   manifestRoot(): Promise<Uint8Array>;
 }
 
@@ -33,7 +30,7 @@ export interface FoundVersion {
 }
 
 export interface OpenFileDeps extends Pick<ReadFileDeps, 'store' | 'budget' | 'clock'> {
-  /** Keeps what the manifest with this root needs, until the returned function is called. */
+  /** Protects the manifest's blobs from GC until the returned function is called. */
   hold(root: BlobHash): () => void;
 }
 
@@ -52,7 +49,7 @@ export function openFile({ info, manifest }: FoundVersion, { store, budget, cloc
   };
 }
 
-/** Passes pieces on. From the first until the last, what they need is not collected. */
+/** Yields the pieces, keeping a GC hold from the first read until the iteration ends. */
 async function* holding(pieces: AsyncGenerator<Uint8Array>, hold: () => () => void): AsyncGenerator<Uint8Array> {
   const release = hold();
   try {

@@ -1,4 +1,4 @@
-// Pages by number, as every list of files has them.
+// Offset pagination for the listings of files, versions, chunks and uploads.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -8,45 +8,45 @@ import type { PageRequest } from './file-info.js';
 export interface ResolvedPage {
   readonly page: number;
   readonly pageSize: number;
-  /** Items on the pages before. */
+  /** The number of items on earlier pages. */
   readonly skip: number;
 }
 
 const usual = { pageSize: limits.filesPageCountDefault, pageSizeMax: limits.filesPageCountMax };
 
-/** `invalid_argument` for a number that is no whole one, or below 1. */
+/** Throws `invalid_argument` unless the page number and size are positive integers. */
 export function resolvePage(
   { page = 1, pageSize }: PageRequest,
   defaults: { readonly pageSize: number; readonly pageSizeMax: number } = usual,
 ): ResolvedPage {
-  const asked = pageSize ?? defaults.pageSize;
-  refuseUnlessCounting('page', page);
-  refuseUnlessCounting('page_size', asked);
-  const clamped = Math.min(asked, defaults.pageSizeMax);
+  const requested = pageSize ?? defaults.pageSize;
+  checkPositiveInteger('page', page);
+  checkPositiveInteger('page_size', requested);
+  const clamped = Math.min(requested, defaults.pageSizeMax);
   const skip = (page - 1) * clamped;
-  refuseUnlessCounting('page', skip + 1);
+  checkPositiveInteger('page', skip + 1);
   return { page, pageSize: clamped, skip };
 }
 
-function refuseUnlessCounting(parameter: string, value: number): void {
+function checkPositiveInteger(parameter: string, value: number): void {
   if (Number.isSafeInteger(value) && value >= 1) return;
-  throw new CairnError('invalid_argument', `${parameter} is a whole number from 1 on`, {
+  throw new CairnError('invalid_argument', `${parameter} must be a positive integer`, {
     subject: { kind: 'parameter', id: parameter },
   });
 }
 
-/** A place in a range: how many keys were passed on the way, and the last of them. */
-export interface RangePlace {
+/** A cursor in a key range: the number of keys skipped, and the last of them. */
+export interface RangeCursor {
   readonly passed: number;
   readonly after: Uint8Array | undefined;
 }
 
-/** One page of a range of keys. The keys between the given place and the page are read, too, to pass over them. */
+/** Reads one page of a key range, scanning the keys from the cursor up to the page. */
 export async function readPage(
   kv: Pick<KvStore, 'range'>,
   range: KeyRange,
   { skip, pageSize }: ResolvedPage,
-  { passed, after: from }: RangePlace = { passed: 0, after: undefined },
+  { passed, after: from }: RangeCursor = { passed: 0, after: undefined },
 ): Promise<readonly KeyValue[]> {
   let after = from;
   for (let left = skip - passed; left > 0; ) {

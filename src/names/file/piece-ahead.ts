@@ -1,24 +1,24 @@
-// The next piece of a file, read while the caller uses the one before. If the caller does not take it for long, its bytes
-// are dropped, and read again when they are taken: a thousand stalled readers must not hold a thousand large pieces.
+// Read-ahead of one piece of a file. If the consumer stalls, the piece is dropped and later read again, so that many
+// stalled readers do not each pin a large buffer.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 
 export interface CutPiece {
   readonly bytes: Uint8Array;
-  /** Reads the same bytes once more. */
+  /** Reads the same bytes again. */
   readonly again: () => Promise<Uint8Array>;
 }
 
-export class PieceAhead {
+export class ReadAheadPiece {
   #result: Promise<IteratorResult<CutPiece>> | undefined;
   #again: CutPiece['again'] | undefined;
   readonly #cancelWatch: () => void;
 
-  /** Starts reading. `onStalled` is called when the bytes have been dropped. */
+  /** Starts the read. Calls `onStalled` if the bytes are dropped. */
   constructor(source: AsyncGenerator<CutPiece>, clock: Clock, onStalled: () => void) {
     this.#result = source.next();
-    // A failed read is reported by `take`; until then it must not count as unhandled.
+    // `take` reports a failed read. Until then, avoid an unhandled rejection.
     this.#result.catch(() => {});
     let cancelled = false;
     const cancelTimer = clock.after(limits.stalledPieceMilliseconds, () => {
@@ -38,7 +38,7 @@ export class PieceAhead {
     };
   }
 
-  /** The piece, or undefined behind the last one. */
+  /** Returns the piece, or undefined at the end of the file. */
   async take(): Promise<Uint8Array | undefined> {
     this.#cancelWatch();
     if (this.#again !== undefined) return this.#again();
@@ -46,7 +46,7 @@ export class PieceAhead {
     return result.done ? undefined : result.value.bytes;
   }
 
-  /** Gives the piece up. Resolves when nothing is being read any more. */
+  /** Discards the piece. Resolves when its read is no longer in flight. */
   async drop(): Promise<void> {
     this.#cancelWatch();
     await this.#result?.catch(() => {});

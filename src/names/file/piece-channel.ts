@@ -1,4 +1,4 @@
-// A stream that is written from the outside, piece by piece: each `push` waits until its piece has been read.
+// An unbuffered channel of byte arrays: each `push` waits until the reader has consumed its piece.
 
 export class PieceChannel implements AsyncIterableIterator<Uint8Array, undefined> {
   #offered: Uint8Array | undefined;
@@ -7,7 +7,7 @@ export class PieceChannel implements AsyncIterableIterator<Uint8Array, undefined
   #wakeWriter: (() => void) | undefined;
   #handedOut = false;
 
-  /** Resolves when the reader has no more use for the piece, or will read no more. One call at a time. */
+  /** Resolves when the reader requests the next piece or stops reading. Calls must not overlap. */
   async push(bytes: Uint8Array): Promise<void> {
     if (this.#ended || bytes.length === 0) return;
     this.#offered = bytes;

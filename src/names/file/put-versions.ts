@@ -16,7 +16,7 @@ import {
   fileKeys,
 } from './file-rows.js';
 
-/** A file as it was read. */
+/** A file's row, with the revision at which it was read. */
 export interface FoundFile {
   readonly item: KeyValue;
   readonly row: FileRow;
@@ -26,11 +26,11 @@ export function foundFile(item: KeyValue | undefined): FoundFile | undefined {
   return item && { item, row: decodeFileRow(item.value) };
 }
 
-/** What else belongs to the transaction that adds a version. */
-export interface Beside {
+/** Extra conditions and writes that commit atomically with a new version. */
+export interface ExtraTxn {
   readonly compares: readonly Compare[];
   readonly operations: (added: FileInfo) => readonly Operation[];
-  /** Called when the transaction was refused. Throws if these compares were the reason. */
+  /** Called after the transaction fails. Throws if `compares` caused the failure. */
   readonly check: () => Promise<void>;
 }
 
@@ -39,18 +39,18 @@ export interface AddedVersion {
   readonly before: FoundFile | undefined;
   /** The file with the new version as its latest. */
   readonly row: FileRow;
-  readonly beside?: Beside | undefined;
+  readonly extra?: ExtraTxn | undefined;
 }
 
 export interface PutVersions {
   readonly succeeded: boolean;
-  /** After a failure: the files that have the names now, in order. */
+  /** On failure, the current file under each name, in input order. */
   readonly found: readonly (FoundFile | undefined)[];
 }
 
 /**
- * Adds a version to each of these files, which must have different names. Fails, and changes nothing, if one of the files or their
- * counts have changed since they were read, or a compare of `beside` does not hold.
+ * Atomically adds one version to each file. The names must be distinct. Fails without changes if a file or its counters
+ * changed since they were read, or an extra condition does not hold.
  */
 export async function putVersions(
   kv: Pick<KvStore, 'get'>,
@@ -60,7 +60,7 @@ export async function putVersions(
   const compares: Compare[] = [];
   const success: Operation[] = [];
   const failure: Operation[] = [];
-  for (const { before, row, beside } of added) {
+  for (const { before, row, extra } of added) {
     const { fileId, latest } = row;
     const [byId, byName] = [fileKeys.byId(fileId), fileKeys.byName(row.name)];
     const value = encodeFileRow(row);
@@ -72,9 +72,9 @@ export async function putVersions(
       { kind: 'put', key: fileKeys.version(fileId, latest.version), value: encodeVersionRow(latest) },
     );
     failure.push({ kind: 'range', range: { start: byName } });
-    if (beside === undefined) continue;
-    compares.push(...beside.compares);
-    success.push(...beside.operations(fileInfo(row, latest)));
+    if (extra === undefined) continue;
+    compares.push(...extra.compares);
+    success.push(...extra.operations(fileInfo(row, latest)));
   }
   const counts = [...countsToAdd(added)].map(async ([, { fileId, more }]) => {
     const { key, item, counts } = await readCounts(kv, fileId);
@@ -90,7 +90,7 @@ export async function putVersions(
   };
 }
 
-/** What each row of counts grows by, with a file that is counted there. */
+/** The increment for each counter shard, with the id of one file in that shard. */
 function countsToAdd(added: readonly AddedVersion[]) {
   const sums = new Map<string, { readonly fileId: string; readonly more: FileCounts }>();
   for (const { before, row } of added) {

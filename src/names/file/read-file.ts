@@ -1,6 +1,5 @@
-// Reads a file, or a range of it, from its chunks. The next piece is read while the
-// caller uses the one before. Each piece lies in one chunk. A chunk that is gone, or
-// is not what the manifest says, is the error `corrupt`, and never yields other bytes.
+// Reads a range of a file from its chunks, with one piece of read-ahead. A piece never spans chunks. A chunk that is
+// missing or does not match the manifest fails the read with `corrupt`, and never yields wrong bytes.
 
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
@@ -14,25 +13,22 @@ import type { ByteRange } from '../../base/range.js';
 import { formatChunkId } from '../../format/chunk/chunk.js';
 import type { Manifest } from '../../format/chunk/manifest-builder.js';
 import { ManifestReader, type PlacedChunk } from '../../format/chunk/manifest-reader.js';
-import { type CutPiece, PieceAhead } from './piece-ahead.js';
+import { type CutPiece, ReadAheadPiece } from './piece-ahead.js';
 
 export interface ReadFileDeps {
   readonly store: Pick<BlobStore, 'open'>;
   readonly manifest: Manifest;
-  /** Lies inside the file. */
+  /** Must be within the file. */
   readonly range: ByteRange;
   readonly signal?: AbortSignal | undefined;
-  /** Grants the memory for pieces that are larger than the first. */
+  /** Charged for pieces that are larger than the first. */
   readonly budget: ByteBudget;
   readonly clock: Clock;
-  /** The caller does not use a piece any more when it asks for the next, so two buffers are used in turns. */
+  /** Alternates between two buffers, so a piece is valid only until the next is requested. */
   readonly recycles?: true | undefined;
 }
 
-/**
- * Pieces have 64 KiB at first, and up to 1 MiB as the budget grants it. They belong to
- * the caller, unless `recycles` is set. Fails with `canceled` once the signal is raised.
- */
+/** Pieces start at 64 KiB and grow to 1 MiB if the budget allows. The caller owns them unless `recycles` is set. */
 export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> {
   const size = new PieceSize(deps.budget);
   const buffers = deps.recycles && new BufferPair();
@@ -41,12 +37,12 @@ export async function* readFile(deps: ReadFileDeps): AsyncGenerator<Uint8Array> 
     size.shrink();
     buffers?.forget();
   };
-  const ask = () => new PieceAhead(pieces, deps.clock, onStalled);
-  let ahead = ask();
+  const readAhead = () => new ReadAheadPiece(pieces, deps.clock, onStalled);
+  let ahead = readAhead();
   try {
     for (let piece = await ahead.take(); piece !== undefined; piece = await ahead.take()) {
       size.taken(piece.length);
-      ahead = ask();
+      ahead = readAhead();
       yield piece;
     }
   } finally {
@@ -66,7 +62,7 @@ async function* cutPieces(
     const end = Math.min(chunk.digest.size, range.end - chunk.offset);
     for (let start = Math.max(0, range.start - chunk.offset); start < end; ) {
       refuseWhenCanceled(signal);
-      // Pieces end where the blob's blocks do, so that no block is read twice.
+      // Align pieces to the blob's blocks, so that no block is read twice.
       const aligned = start + size.bytes - ((start + size.bytes) % limits.blockBytes);
       const piece = { start, end: Math.min(aligned, end) };
       const bytes = await handle.read(piece, buffers?.scratchFor(piece, chunk.digest.size));
@@ -82,7 +78,7 @@ interface OpenedChunk {
   readonly handle: BlobHandle;
 }
 
-/** Opens the next chunk while the caller reads the one before, and closes each when the caller is done with it. */
+/** Opens the next chunk while the caller reads the current one. Closes each chunk after use. */
 async function* openChunks(
   store: Pick<BlobStore, 'open'>,
   chunks: AsyncGenerator<PlacedChunk>,
@@ -95,7 +91,7 @@ async function* openChunks(
   try {
     for (let opened = await next; opened !== undefined; opened = await next) {
       next = openNext();
-      // Whoever leaves early does not hear that it failed.
+      // If the caller stops early, the error of the prefetched chunk is ignored.
       next.catch(() => {});
       try {
         yield opened;
@@ -124,5 +120,5 @@ async function openChunk(store: Pick<BlobStore, 'open'>, { digest }: PlacedChunk
   if (handle !== undefined && handle.digest.size === digest.size) return handle;
   await handle?.close();
   const id = formatChunkId(digest);
-  throw new CairnError('corrupt', `the chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
+  throw new CairnError('corrupt', `chunk ${id} is missing`, { subject: { kind: 'chunk', id } });
 }

@@ -1,4 +1,4 @@
-// Stores a file that is in memory, and too short to be cut: one chunk, or none, and its manifest.
+// The fast path for an in-memory file that is too short to split: at most one chunk, and its manifest.
 
 import { hash } from 'node:crypto';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -6,7 +6,7 @@ import type { Chunk } from '../../format/chunk/chunk.js';
 import { digestChunk } from '../../format/chunk/chunk.js';
 import type { Manifest, ManifestBuilder } from '../../format/chunk/manifest-builder.js';
 
-/** Resolves when all of it is durable. */
+/** Resolves when both are durable. */
 export async function storeWhole(
   store: Pick<BlobStore, 'write'>,
   builder: ManifestBuilder,

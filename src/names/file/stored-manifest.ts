@@ -1,5 +1,5 @@
-// Admits a manifest whose nodes and chunks a client has stored itself: a manifest that passes can be read as a file. Each distinct node
-// is read once, and the size of the file that the manifest expands to is limited here, for all later readers.
+// Validates a manifest whose nodes and chunks a client stored itself, so that it can be read as a file. Each distinct
+// node is read once. The expanded size is limited here, which protects all later readers.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash, hashKey } from '../../base/digest.js';
@@ -16,23 +16,26 @@ type Store = Pick<BlobStore, 'open' | 'stat'>;
 type Summary = Pick<ManifestNode, 'level' | 'bytes' | 'chunkCount'>;
 
 /**
- * `failed_precondition` if the blob is no manifest, or a blob that it lists is missing or has another size. `too_large` beyond
- * `storedFileChunksCountMax` or `storedFileBytesMax`. The SHA-256 of chunks is taken as the client states it.
+ * Throws `failed_precondition` if the root is not a manifest, or a listed blob is missing or has another size. Throws
+ * `too_large` above `storedFileChunksCountMax` or `storedFileBytesMax`. The chunks' SHA-256 values are not verified.
  */
 export async function storedManifest(store: Store, root: BlobHash, signal?: AbortSignal): Promise<Manifest> {
   const { level, bytes, chunkCount } = await loadRoot(store, root);
   const summaries = new Map<string, Summary>([[hashKey(root), { level, bytes, chunkCount }]]);
-  /** A node and all parents that name it must agree. */
+  /** Checks that a node and all its parents agree on its summary. */
   const agree = (hash: BlobHash, stated: Summary) => {
     const known = summaries.get(hashKey(hash));
     if (known === undefined) summaries.set(hashKey(hash), stated);
     else if (known.level !== stated.level || known.bytes !== stated.bytes || known.chunkCount !== stated.chunkCount) {
-      throw new CairnError('failed_precondition', `${formatHash(hash)} is another node than its parent says`);
+      throw new CairnError(
+        'failed_precondition',
+        `manifest node ${formatHash(hash)} does not match its parent's entry`,
+      );
     }
   };
   for await (const { hash, node } of manifestNodes(store, root, { signal })) {
     if (node === undefined) {
-      throw new CairnError('failed_precondition', `${formatHash(hash)} is missing, or is no node of a manifest`);
+      throw new CairnError('failed_precondition', `${formatHash(hash)} is missing or is not a manifest node`);
     }
     agree(hash, node);
     if ('parts' in node) {
@@ -51,7 +54,10 @@ async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {
     throw new CairnError('failed_precondition', (cause as Error).message, { cause });
   });
   if ('parts' in node && node.parts.length < 2) {
-    throw new CairnError('failed_precondition', `${formatHash(root)} is a root above a root`);
+    throw new CairnError(
+      'failed_precondition',
+      `manifest root ${formatHash(root)} is a branch with fewer than two children`,
+    );
   }
   if (node.chunkCount > limits.storedFileChunksCountMax || node.bytes > limits.storedFileBytesMax) {
     const most = `${limits.storedFileChunksCountMax} chunks and ${limits.storedFileBytesMax} bytes`;
@@ -63,7 +69,7 @@ async function loadRoot(store: Store, root: BlobHash): Promise<ManifestNode> {
   return node;
 }
 
-/** Nodes come without a size: their parents do not state one. */
+/** `size` is absent for manifest nodes, because parents do not record it. */
 async function refuseMissing(store: Store, blobs: readonly { hash: BlobHash; size?: number }[]): Promise<void> {
   const found = await store.stat(
     blobs.map(({ hash }) => hash),
@@ -75,5 +81,5 @@ async function refuseMissing(store: Store, blobs: readonly { hash: BlobHash; siz
   });
   if (missing === undefined) return;
   const name = formatHash(missing.hash);
-  throw new CairnError('failed_precondition', `${name}, a part of the file, is missing: store it first`);
+  throw new CairnError('failed_precondition', `blob ${name} of the file is missing: store it first`);
 }

@@ -1,11 +1,11 @@
-// How upload sessions lie in the metadata (docs/FORMATS.md, "Upload sessions"): one row for the session itself,
-// one for the open nodes of its manifest, and one that says for a while after completion which file it has become.
+// The metadata rows of upload sessions (docs/reference/formats.md, "Upload sessions"): one for the session, one for the
+// open nodes of its manifest, and, for a while after completion, one that names the resulting file version.
 
 import type { Chunking } from '../../format/chunk/chunking.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 
-/** The bytes after the last whole chunk, which are in the staging area. */
+/** The staged bytes after the last complete chunk. */
 export interface TailRow {
   readonly name: string;
   readonly size: number;
@@ -13,7 +13,7 @@ export interface TailRow {
   readonly checksum: number;
   /** SHA-256 of these bytes, in hex; undefined if an earlier release wrote the row. */
   readonly sha256?: string | undefined;
-  /** Hash of a blob with these bytes, for other nodes; undefined where there are none. */
+  /** The hash of a blob with these bytes, from which other nodes resume; undefined without other nodes. */
   readonly blob?: string | undefined;
 }
 
@@ -25,23 +25,23 @@ export interface UploadRow {
   readonly partBytesMax: number | undefined;
   readonly contentType: string | undefined;
   readonly ifExists: 'version' | 'fail';
-  /** The name that the last client to create or continue the session gave itself. */
+  /** The self-chosen name of the last client to create or append to the session. */
   readonly sender?: string | undefined;
   readonly metadata?: UploadMetadata | undefined;
-  /** On how many nodes all of it must be: see `WriteOptions`. */
+  /** The minimum number of replicas; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
   readonly chunking: Chunking;
   readonly createdAt: number;
   readonly expiresAt: number;
-  /** Bytes that are durable: those of whole chunks, and the tail. */
+  /** The number of durable bytes: the complete chunks plus the tail. */
   readonly offset: number;
   readonly tail: TailRow | undefined;
 }
 
-/** What the client says of an upload. It is only stored, and returned as it is. */
+/** Opaque client data, stored and returned unchanged. */
 export type UploadMetadata = Readonly<Record<string, string | null>>;
 
-/** What became of a complete session. */
+/** The result of a completed session. */
 export interface DoneRow {
   readonly fileId: string;
   readonly version: number;
@@ -53,13 +53,13 @@ export const uploadKeys = {
   sessions: () => textKey('upload/session/'),
   session: (uploadId: string) => textKey(`upload/session/${uploadId}`),
   allChunks: () => textKey('upload/chunks/'),
-  /** Has what `ManifestBuilder.save` returned. */
+  /** Holds the result of `ManifestBuilder.save`. */
   chunks: (uploadId: string) => textKey(`upload/chunks/${uploadId}`),
   allDone: () => textKey('upload/done/'),
   done: (uploadId: string) => textKey(`upload/done/${uploadId}`),
 };
 
-/** JSON, with the names of the fields as they are here. */
+/** The property names of these types are the stored format, and must not be renamed. */
 export function encodeUploadRow(row: UploadRow | DoneRow): Uint8Array {
   return encodeJsonRow(row);
 }

@@ -1,10 +1,10 @@
-// Adds versions to files, on condition that each file still is as it was read. If another change came first, it is read again.
-// A version is added only if all its blobs are durable and still there. If one was deleted since it was written, the upload fails.
+// Commits file versions, using optimistic concurrency and group commit. A version is committed only if all its blobs
+// are durable and still present. If one was deleted after it was written, the upload fails.
 //
-// Versions that come while others are being added wait, and then go into few transactions, each of which costs little more than one
-// for a single version would. Each version has an answer of its own. Most names are new, so such a transaction is made without a look
-// at them. Where one is taken, it tells by which file, and is made again. Where that meets a change by somebody else, the versions are
-// added one by one. The next ones do not wait for that, unless they would outrun one of these again and again.
+// Versions that arrive during a commit are batched into a few transactions, but succeed or fail individually. Most
+// names are new, so the first attempt assumes that, without reading them. If a name is taken, the failed transaction
+// returns the existing files for a second attempt. If that conflicts too, the versions are committed one by one. Later
+// batches wait for those only when they are about to starve.
 
 import { Batcher, type Queued } from '../../base/async/batcher.js';
 import { NameLocks } from '../../base/async/name-locks.js';
@@ -23,7 +23,7 @@ import type { Retention } from '../../store/gc/retaining-store.js';
 import type { FileInfo } from './file-info.js';
 import { countsRowOf, type FileRow, fileInfo, fileKeys, type VersionRow } from './file-rows.js';
 import { refuseMissingChunks } from './missing-chunks.js';
-import { type AddedVersion, type Beside, type FoundFile, foundFile, putVersions } from './put-versions.js';
+import { type AddedVersion, type ExtraTxn, type FoundFile, foundFile, putVersions } from './put-versions.js';
 
 export interface VersionAdderDeps {
   readonly store: Pick<BlobStore, 'open' | 'stat' | 'write'>;
@@ -40,19 +40,19 @@ export interface NewVersion {
   /** What to do if the name is taken: add a version, or fail with `already_exists`. */
   readonly ifExists: 'version' | 'fail';
   readonly when?: Condition | undefined;
-  readonly beside?: Beside | undefined;
+  readonly extra?: ExtraTxn | undefined;
   /**
-   * The `deletedCount` of the retention before the first chunk was written or found in the
-   * store. If it has not changed since, no chunk can be gone. Absent if it is not known.
+   * `Retention.deletedCount` from before the first chunk was written or found, if known. While the counter is
+   * unchanged, no chunk can have been deleted, and the check for missing chunks is skipped.
    */
   readonly deletedCount?: number | undefined;
-  /** Adds no version if the latest has the same bytes. */
+  /** Adds no version if the latest has the same manifest. */
   readonly keepsEqual?: true | undefined;
 }
 
 /**
- * Called before a change, with the current file, or undefined if there is none. If it throws, nothing
- * is changed. The change is made only to the same state of the file; otherwise this is called again.
+ * A precondition, called with the current file (undefined if there is none). If it throws, nothing is changed. If the
+ * file changes before the commit, it is called again.
  */
 export type Condition = (current: FileInfo | undefined) => void;
 
@@ -66,56 +66,56 @@ export class VersionAdder {
     // Versions that arrive in the same turn of the event loop share the first transaction.
     schedule: nextTurn,
   });
-  /** Uploads of this process to the same name go one after the other, so that they do not force each other to read again. */
+  /** Serializes this process's uploads to one name, so that they do not force each other to retry. */
   readonly #names = new NameLocks();
-  /** The same for rows of counts, at which uploads to different names may meet. */
+  /** The same for counter shards, on which uploads to different names can conflict. */
   readonly #countsRows = new NameLocks();
-  /** Resolves when changes have been made that others had outrun. Before that, nothing more is added together. */
-  #outrun: Promise<unknown> = Promise.resolve();
+  /** Resolves when all starving changes have finished. New batches wait for it. */
+  #starving: Promise<unknown> = Promise.resolve();
 
   constructor(deps: VersionAdderDeps) {
     this.#deps = deps;
   }
 
-  /** Makes a file, or a new version of the file that has the name. Throws `conflict` if one of its blobs was deleted meanwhile. */
+  /** Creates a file, or a new version if the name exists. Throws `conflict` if one of its blobs was deleted. */
   async add(added: NewVersion): Promise<FileInfo> {
-    // To look for the blobs of a large file may take long, and nobody else should wait for that.
+    // Checking the blobs of a large file can be slow, and must not delay a batch.
     const isLarge = added.manifest.chunkCount > limits.manifestRowsCountMax;
-    // And what depends on the file that has the name must know that file.
-    const needsFile = added.when !== undefined || added.beside !== undefined || added.keepsEqual;
+    // These options need the existing file, which a batch does not read.
+    const needsFile = added.when !== undefined || added.extra !== undefined || added.keepsEqual;
     if (isLarge || needsFile) return this.#addAlone(added);
-    // Nor for blobs that have to be copied again. Later looks find them.
+    // Rewrite under-replicated blobs now, so that the batch's own check does not have to wait for that.
     const { deletedCount } = this.#deps.retention;
     await this.#refuseMissing(added);
     return this.#batcher.add({ ...added, deletedCount });
   }
 
-  /** Fails if `add` would fail now, so that no client sends bytes in vain. */
+  /** Fails early if `add` would fail now, before the client uploads anything. */
   async checkNew(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<void> {
     if (added.ifExists === 'fail' || added.when !== undefined) await this.#find(added);
   }
 
   async #addBatch(batch: readonly Waiting[]): Promise<void> {
-    await this.#outrun;
+    await this.#starving;
     const transactions: Promise<void>[] = [];
-    // The new files of one transaction share a row of counts, and each transaction uses a different row.
+    // The new files of one transaction share a counter shard, and each transaction uses a different one.
     let countsRow = this.#deps.random.bytes(1)[0]!;
     for (let at = 0; at < batch.length; at += limits.versionsPerTxnCountMax) {
       const idStart = toHex(Uint8Array.of(countsRow++));
-      transactions.push(this.#addTogether(batch.slice(at, at + limits.versionsPerTxnCountMax), idStart));
+      transactions.push(this.#addInOneTxn(batch.slice(at, at + limits.versionsPerTxnCountMax), idStart));
     }
     await Promise.all(transactions);
   }
 
-  /** As many as fit into a transaction. `idStart` begins the ids of new files. Never rejects. */
-  async #addTogether(waiting: readonly Waiting[], idStart: string): Promise<void> {
-    /** Those that are neither added nor refused. */
+  /** `waiting` must fit into one transaction. `idStart` is the id prefix of new files. Never rejects. */
+  async #addInOneTxn(waiting: readonly Waiting[], idStart: string): Promise<void> {
+    /** The versions that are neither committed nor rejected yet. */
     const open = new Set(waiting);
     const refuse = (one: Waiting, error: unknown) => {
       open.delete(one);
       one.reject(error);
     };
-    const look = async () => {
+    const checkBlobs = async () => {
       await Promise.all([...open].map((one) => this.#refuseMissing(one.request).catch((error) => refuse(one, error))));
     };
     const add = async (writer: RootWriter) => {
@@ -128,22 +128,22 @@ export class VersionAdder {
             refuse(one, error);
           }
         }
-        const some = [...open];
-        if (some.length === 0) return;
-        const versions = some.map((one) => this.#versionOf(one.request, files.get(one), idStart));
+        const batch = [...open];
+        if (batch.length === 0) return;
+        const versions = batch.map((one) => this.#versionOf(one.request, files.get(one), idStart));
         const put = () => putVersions(this.#deps.kv, writer, versions);
-        // Files that exist are counted in many rows, at which groups would meet.
+        // Existing files span many counter shards, so serialize second attempts to keep them from conflicting.
         const { succeeded, found } = await (tries === 0 ? put() : this.#countsRows.hold('', put));
         if (succeeded) {
           open.clear();
-          for (const [at, { row }] of versions.entries()) some[at]!.resolve(fileInfo(row, row.latest));
+          for (const [at, { row }] of versions.entries()) batch[at]!.resolve(fileInfo(row, row.latest));
           return;
         }
-        for (const [at, one] of some.entries()) files.set(one, found[at]);
+        for (const [at, one] of batch.entries()) files.set(one, found[at]);
       }
     };
     try {
-      await this.#deps.retention.commitRoot(look, add);
+      await this.#deps.retention.commitRoot(checkBlobs, add);
       for (const { request, resolve, reject } of open) this.#addAlone(request).then(resolve, reject);
     } catch (error) {
       for (const { reject } of open) reject(error);
@@ -166,7 +166,7 @@ export class VersionAdder {
         const put = () => putVersions(this.#deps.kv, writer, [version]);
         const { succeeded } = await this.#countsRows.hold(countsRowOf(row.fileId), put);
         if (succeeded) return fileInfo(row, row.latest);
-        await added.beside?.check();
+        await added.extra?.check();
         return undefined;
       });
     return this.#deps.retention.commitRoot(
@@ -175,12 +175,12 @@ export class VersionAdder {
     );
   }
 
-  /** As `untilCommitted`, for every change of a file. When others have outrun it a few times, those that are added together wait. */
+  /** Wraps `untilCommitted` for every file change. From the fifth attempt on, new batches wait for this change. */
   change<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     let tries = 0;
     const changing: Promise<T> = untilCommitted(this.#deps, () => {
       tries += 1;
-      if (tries === 5) this.#outrun = Promise.allSettled([this.#outrun, changing]);
+      if (tries === 5) this.#starving = Promise.allSettled([this.#starving, changing]);
       return attempt();
     });
     return changing;
@@ -191,18 +191,18 @@ export class VersionAdder {
     if (deletedCount !== retention.deletedCount) await refuseMissingChunks(store, manifest);
   }
 
-  /** The file that has the name. */
+  /** Reads the existing file, and checks the preconditions against it. */
   async #find(added: Pick<NewVersion, 'name' | 'ifExists' | 'when'>): Promise<FoundFile | undefined> {
     const found = foundFile(await this.#deps.kv.get(fileKeys.byName(added.name)));
     refuseTaken(added, found);
     return found;
   }
 
-  /** `idStart` begins the id if the file is new. */
+  /** `idStart` is the id prefix if the file is new. */
   #versionOf(added: NewVersion, before: FoundFile | undefined, idStart: string): AddedVersion {
     const { clock } = this.#deps;
-    const { beside } = added;
-    if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), beside };
+    const { extra } = added;
+    if (before !== undefined) return { before, row: nextVersion(clock, before.row, added), extra };
     const { name, manifest, contentType } = added;
     const now = clock.now();
     const latest: VersionRow = { version: 1, manifest, contentType, storedAt: now };
@@ -215,7 +215,7 @@ export class VersionAdder {
       chunks: manifest.chunkCount,
       bytes: manifest.bytes,
     };
-    return { before, row, beside };
+    return { before, row, extra };
   }
 
   #randomHex(bytes: number): string {
@@ -223,7 +223,7 @@ export class VersionAdder {
   }
 }
 
-/** The first waiting version of each name, in the order of the calls. */
+/** Selects the first queued version of each name, in arrival order. */
 function distinctNames(queue: readonly Waiting[]): Waiting[] {
   const byName = new Map<string, Waiting>();
   for (const waiting of queue) {
@@ -233,7 +233,7 @@ function distinctNames(queue: readonly Waiting[]): Waiting[] {
   return [...byName.values()];
 }
 
-/** Throws if this file must not have the name, or none. */
+/** Throws if `ifExists` or `when` rejects the existing file, or its absence. */
 function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, found: FoundFile | undefined): void {
   if (found !== undefined && ifExists === 'fail') {
     const subject = { kind: 'file', id: found.row.fileId } as const;
@@ -242,7 +242,7 @@ function refuseTaken({ ifExists, when }: Pick<NewVersion, 'ifExists' | 'when'>, 
   when?.(found && fileInfo(found.row, found.row.latest));
 }
 
-/** The file with one more version. */
+/** Returns the row with one more version. */
 export function nextVersion(
   clock: Pick<Clock, 'now'>,
   row: FileRow,

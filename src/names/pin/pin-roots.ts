@@ -1,9 +1,9 @@
-// What pins need: a blob, or all that a tree or a file is made of.
+// GC roots of pins: each references one blob, or all blobs of a tree or a file.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Referrer, RootKind } from '../../store/gc/root.js';
-import { manifestsNeed } from '../file/file-roots.js';
-import { treeNeed } from '../tree/tree-roots.js';
+import { manifestsReferrer } from '../file/file-roots.js';
+import { treeReferrer } from '../tree/tree-roots.js';
 import { decodePin, type Pin, pinKeys } from './pin-rows.js';
 
 export function pinRoots(store: Pick<BlobStore, 'open'>): RootKind {
@@ -16,14 +16,14 @@ export function pinRoots(store: Pick<BlobStore, 'open'>): RootKind {
     },
     root({ value }) {
       const pin = decodePin(value);
-      return { mark: pinNeed(store, pin).mark, describe: async () => `the pin ${JSON.stringify(pin.name)}` };
+      return { mark: pinReferrer(store, pin).mark, describe: async () => `the pin ${JSON.stringify(pin.name)}` };
     },
   };
 }
 
-export function pinNeed(store: Pick<BlobStore, 'open'>, { kind, blob }: Pick<Pin, 'kind' | 'blob'>): Referrer {
-  if (kind === 'tree') return treeNeed(store, blob);
-  if (kind === 'file') return manifestsNeed(store, [blob]);
+export function pinReferrer(store: Pick<BlobStore, 'open'>, { kind, blob }: Pick<Pin, 'kind' | 'blob'>): Referrer {
+  if (kind === 'tree') return treeReferrer(store, blob);
+  if (kind === 'file') return manifestsReferrer(store, [blob]);
   return {
     async mark(marks) {
       marks.add(blob);

@@ -1,4 +1,4 @@
-// The rows of pins in the metadata (docs/FORMATS.md, "Pins in the metadata"): one for each thing that a pin's name keeps.
+// The metadata rows of pins (docs/reference/formats.md, "Pins in the metadata"): one per pin name and blob.
 
 import { type BlobHash, formatHash, hashHex, parseHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
@@ -8,7 +8,7 @@ import type { PinnedKind } from './pinned-kind.js';
 export interface Pin {
   readonly name: string;
   readonly blob: BlobHash;
-  /** Found out when the pin was added. */
+  /** Detected when the pin was added. */
   readonly kind: PinnedKind;
   /** Milliseconds since the Unix epoch. */
   readonly addedAt: number;

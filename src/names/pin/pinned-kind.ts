@@ -1,5 +1,5 @@
-// What a blob is to a pin: the root of a tree, the manifest of a file, or nothing but its bytes. The decoders take only what their
-// encoders write, so other content is hardly ever mistaken for a node.
+// Detects whether a pinned blob is a tree root, a file manifest or a plain blob. The decoders accept only canonical
+// encodings, so other content is very unlikely to be mistaken for a node.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
@@ -13,7 +13,7 @@ export type PinnedKind = 'blob' | 'tree' | 'file';
 /** Throws `not_found` if there is no such blob. */
 export async function pinnedKind(store: Pick<BlobStore, 'open'>, hash: BlobHash): Promise<PinnedKind> {
   const handle = await store.open(hash);
-  if (handle === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(hash)}`);
+  if (handle === undefined) throw new CairnError('not_found', `blob ${formatHash(hash)} not found`);
   try {
     const { size } = handle.digest;
     if (size > Math.max(limits.treeNodeBytesMax, limits.manifestNodeBytesMax)) return 'blob';

@@ -1,4 +1,4 @@
-// Pins: names that keep blobs, trees and files from being deleted, for as long as somebody wants it.
+// Pins: named GC roots that protect blobs, trees and files from deletion until the pin is removed.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -8,7 +8,7 @@ import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KeyValue, KvStore } from '../../meta/kv.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
 import { checkName } from '../tree/tree-reference.js';
-import { pinNeed } from './pin-roots.js';
+import { pinReferrer } from './pin-roots.js';
 import { decodePin, encodePin, type Pin, pinKeys } from './pin-rows.js';
 
 export interface PinsDeps {
@@ -29,14 +29,12 @@ export interface ListPinsOptions {
 export class Pins {
   constructor(private readonly deps: PinsDeps) {}
 
-  /**
-   * Adds a pin, durably. One that exists stays as it is. `look` must fail unless all that the pin will need is present.
-   */
-  async add(added: Omit<Pin, 'addedAt'>, look: () => Promise<void>): Promise<Pin> {
+  /** Adds a pin durably. Idempotent. `checkBlobs` must throw unless every blob that the pin references is present. */
+  async add(added: Omit<Pin, 'addedAt'>, checkBlobs: () => Promise<void>): Promise<Pin> {
     checkName('pin', added.name);
     const { kv, clock, retention } = this.deps;
     const key = pinKeys.pin(added.name, added.blob);
-    return retention.commitRoot(look, async (writer) => {
+    return retention.commitRoot(checkBlobs, async (writer) => {
       const found = await kv.get(key);
       if (found !== undefined) return decodePin(found.value);
       const pin = { ...added, addedAt: clock.now() };
@@ -45,7 +43,7 @@ export class Pins {
     });
   }
 
-  /** In order of the names' bytes, and of digests. */
+  /** Sorted by the bytes of the name, then by digest. */
   async list({ name, after, limit }: ListPinsOptions): Promise<Pin[]> {
     const from = after && pinKeys.pin(after.name, after.blob);
     const { items } = await this.deps.kv.range(this.#rangeOf(name), { after: from, limit });
@@ -76,7 +74,7 @@ export class Pins {
     const { kv, retention, store } = this.deps;
     const range = { start: items[0]!.key, end: nextKey(items.at(-1)!.key) };
     await kv.txn({ success: [{ kind: 'delete', range }] });
-    for (const { value } of items) retention.release(pinNeed(store, decodePin(value)));
+    for (const { value } of items) retention.release(pinReferrer(store, decodePin(value)));
   }
 
   #rangeOf(name: string | undefined) {
@@ -85,5 +83,5 @@ export class Pins {
 }
 
 export function noPin(name: string): CairnError {
-  return new CairnError('not_found', `there is no pin named ${JSON.stringify(name)}`);
+  return new CairnError('not_found', `pin ${JSON.stringify(name)} not found`);
 }

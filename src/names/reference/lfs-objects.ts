@@ -1,5 +1,5 @@
-// Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias, as 0.2.0 stored it, so that a
-// node of that release serves it and does not collect it.
+// Records which blobs are git-lfs objects. The blob itself is a standalone blob with a SHA-256 alias, as 0.2.0 stored
+// it, so that a node of that release serves it and does not garbage-collect it.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, hashHex } from '../../base/digest.js';
@@ -21,23 +21,23 @@ export interface LfsObjectsDeps {
 export class LfsObjects {
   constructor(private readonly deps: LfsObjectsDeps) {}
 
-  /** Whether the object is recorded for this repository. Its blob may be damaged, or deleted by force. */
+  /** Whether the object is recorded for this repository. Its blob may still be damaged or force-deleted. */
   async has(repository: string, oid: BlobHash): Promise<boolean> {
     return (await this.deps.kv.get(lfsKeys.object(repository, oid))) !== undefined;
   }
 
-  /** Records the blob that is stored under this SHA-256, durably. `conflict` if that blob is gone. */
+  /** Durably records the blob stored under this SHA-256. Throws `conflict` if that blob is missing. */
   async add(repository: string, oid: BlobHash): Promise<void> {
     const { store, keyRecords, retention } = this.deps;
-    const gone = () => new CairnError('conflict', `the object ${hashHex(oid)} was deleted meanwhile: push it again`);
+    const gone = () => new CairnError('conflict', `object ${hashHex(oid)} was deleted during the push: push it again`);
     const [blob] = await findAliased(keyRecords, [oid]);
     if (blob === undefined) throw gone();
-    const look = async () => {
+    const checkBlobs = async () => {
       const [stat] = await store.stat([blob.hash], { intent: 'keep' });
       if (stat === undefined) throw gone();
     };
     const [key, value] = [lfsKeys.object(repository, oid), encodeLfsObject({ repository, oid, blob })];
-    await retention.commitRoot(look, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
+    await retention.commitRoot(checkBlobs, (writer) => writer.txn({ success: [{ kind: 'put', key, value }] }));
   }
 
   /** Writes the alias of a recorded object again if it was lost or damaged. Returns whether it did. */

@@ -1,5 +1,5 @@
-// The rows of git-lfs objects in the metadata (docs/FORMATS.md, "git-lfs objects in the metadata"), one for each object of each
-// repository. A pushed object has no other copy, so its row is a root.
+// The metadata rows of git-lfs objects (docs/reference/formats.md, "git-lfs objects in the metadata"), one per
+// repository and object. Unlike a cache entry, a pushed object may be the only copy, so its row is a GC root.
 
 import { createHash } from 'node:crypto';
 import { type BlobHash, type Digest, formatHash, hashHex, parseHash, toDigest } from '../../base/digest.js';
@@ -16,7 +16,7 @@ export interface LfsObject {
 
 export const lfsPrefix = 'lfs/';
 
-/** A repository's name may be longer than a key, and may begin with the name of another. */
+/** Hashed, because a repository name may exceed the key size limit or be a prefix of another name. */
 const prefixOf = (repository: string) =>
   `${lfsPrefix}${createHash('sha256').update(repository).digest('hex').slice(0, 32)}/`;
 
@@ -42,7 +42,7 @@ export function decodeLfsObject(value: Uint8Array): LfsObject {
   return { repository, oid: parseHash(oid), blob: toDigest(parseHash(digest), size) };
 }
 
-/** The last hex digits of a key, which differ within a group: a repository has up to 4,096 groups. */
+/** Dropping this many trailing hex digits from a key splits a repository into at most 4,096 root groups. */
 const groupDigits = 61;
 
 export const lfsRoots: RootKind = {

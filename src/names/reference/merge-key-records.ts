@@ -1,4 +1,4 @@
-// Adds notes that come from a backup or from another server to those of a store.
+// Merges key records from a backup or another server into a store.
 
 import { hashesEqual } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -7,12 +7,13 @@ import { limits } from '../../base/limits.js';
 import { decodeReference, isLater, isReference, referenceKey } from './reference.js';
 import { decodeTarget, isAlias } from './target.js';
 
-/** An alias that exists stays, and so does a later value of a key. `invalid_argument`, before any write, for a malformed note. */
+/** Keeps existing aliases and newer values. Throws `invalid_argument`, before any write, for a malformed record. */
 export async function mergeNotes(
   store: Pick<KeyRecordStore, 'read' | 'write'>,
   keyRecords: readonly KeyRecord[],
 ): Promise<void> {
-  if (!keyRecords.every(isWellFormed)) throw new CairnError('invalid_argument', 'a note is neither an alias nor a key');
+  if (!keyRecords.every(isWellFormed))
+    throw new CairnError('invalid_argument', 'malformed key record: neither an alias nor a cache key');
   const known = await store.read(keyRecords.map(({ key }) => key));
   const newer = keyRecords.filter(({ bytes }, index) => {
     const other = known[index];

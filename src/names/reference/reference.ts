@@ -1,6 +1,6 @@
-// One reference: a namespace and a key that lead to a blob, with a few words about it. It is a note under a hash of both names.
-// `docs/FORMATS.md` has its bytes. It says when it was written, so that of two copies the later one can win. A key that was deleted
-// has a reference that leads nowhere, which wins over older copies in the same way.
+// A reference (a cache key, to users) maps a namespace and a key to a blob and a few attributes. It is stored as a key
+// record under a hash of both names; see docs/reference/formats.md. Replicas resolve conflicts by its timestamp (last
+// writer wins). Deleting a key writes a tombstone: a reference without a blob.
 
 import { createHash } from 'node:crypto';
 import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
@@ -15,33 +15,33 @@ export interface ReferenceName {
 }
 
 export interface Reference extends ReferenceName {
-  /** Undefined when the key was deleted. */
+  /** Undefined in a tombstone. */
   readonly blob: Digest | undefined;
-  /** Milliseconds of Unix time. */
+  /** Milliseconds since the Unix epoch. */
   readonly writtenAt: number;
   readonly details: Readonly<Record<string, string>>;
 }
 
-/** One that leads to a blob, which may be gone. */
-export interface LeadingReference extends Reference {
+/** A reference that is not a tombstone. Its blob may still be missing. */
+export interface LiveReference extends Reference {
   readonly blob: Digest;
 }
 
 const headBytes = targetBytes + 8;
 const nowhere = toDigest(toHash(new Uint8Array(hashLength)), 0);
 
-/** SHA-512/256, since blobs have their names from other functions: no content has the same. */
+/** Uses SHA-512/256, which names no blobs, so that no content hash can collide with the key. */
 export function referenceKey({ namespace, key }: ReferenceName): BlobHash {
   return toHash(createHash('sha512-256').update(`${namespace}\0${key}`).digest());
 }
 
-/** `invalid_argument` for names and details that are too long together. */
+/** Throws `invalid_argument` if the record would exceed `keyRecordBytesMax`. */
 export function encodeReference({ blob = nowhere, writtenAt, namespace, key, details }: Reference): Uint8Array {
   const text = new TextEncoder().encode(JSON.stringify({ namespace, key, details }));
   if (headBytes + text.length > limits.keyRecordBytesMax) {
     throw new CairnError(
       'invalid_argument',
-      `a key and what is said of it have at most ${limits.keyRecordBytesMax} bytes`,
+      `a key and its attributes must total at most ${limits.keyRecordBytesMax} bytes`,
     );
   }
   const bytes = new Uint8Array(headBytes + text.length);
@@ -51,7 +51,7 @@ export function encodeReference({ blob = nowhere, writtenAt, namespace, key, det
   return bytes;
 }
 
-/** Undefined for the note of a second name. */
+/** Returns undefined if the record is an alias. */
 export function decodeReference(bytes: Uint8Array): Reference | undefined {
   if (!isReference(bytes.length)) return undefined;
   const { namespace, key, details } = JSON.parse(new TextDecoder().decode(bytes.subarray(headBytes))) as Reference;
@@ -59,41 +59,41 @@ export function decodeReference(bytes: Uint8Array): Reference | undefined {
   return { blob, writtenAt: timeOf(bytes), namespace, key, details };
 }
 
-/** When a key was deleted, in milliseconds of Unix time; undefined for the note of one that was not. */
-export function deletedAt(note: Uint8Array): number | undefined {
-  const leadsNowhere = isReference(note.length) && note.subarray(0, hashLength).every((byte) => byte === 0);
-  return leadsNowhere ? timeOf(note) : undefined;
+/** Returns a tombstone's timestamp, or undefined for any other record. */
+export function deletedAt(record: Uint8Array): number | undefined {
+  const isTombstone = isReference(record.length) && record.subarray(0, hashLength).every((byte) => byte === 0);
+  return isTombstone ? timeOf(record) : undefined;
 }
 
-/** Tells references from second names by how long their notes are. */
+/** Distinguishes references from aliases by the size of the record. */
 export function isReference(keyRecordBytes: number): boolean {
   return keyRecordBytes > headBytes;
 }
 
-/** Whether a note wins over another one under its key, on every node: the later one does. Second names are always the same. */
-export function isLater(note: Uint8Array, other: Uint8Array): boolean {
-  const difference = timeOf(note) - timeOf(other);
-  return difference === 0 ? Buffer.compare(note, other) > 0 : difference > 0;
+/** Last writer wins, with ties broken by the bytes so that all nodes agree. Aliases of one key never conflict. */
+export function isLater(record: Uint8Array, other: Uint8Array): boolean {
+  const difference = timeOf(record) - timeOf(other);
+  return difference === 0 ? Buffer.compare(record, other) > 0 : difference > 0;
 }
 
-/** When a reference was written, in milliseconds of Unix time by some node's clock; 0 for the note of a second name. */
-export function timeOf(note: Uint8Array): number {
-  return isReference(note.length)
-    ? Number(new DataView(note.buffer, note.byteOffset).getBigUint64(targetBytes, true))
+/** Returns a reference's timestamp (Unix milliseconds by the writer's clock), or 0 for an alias. */
+export function timeOf(record: Uint8Array): number {
+  return isReference(record.length)
+    ? Number(new DataView(record.buffer, record.byteOffset).getBigUint64(targetBytes, true))
     : 0;
 }
 
-/** What was last written under the name, also if that was a deletion. */
+/** Returns the latest record under the name, which may be a tombstone. */
 export async function findReference(keyRecords: KeyRecordStore, name: ReferenceName): Promise<Reference | undefined> {
-  const [note] = await keyRecords.read([referenceKey(name)]);
-  return note && decodeReference(note);
+  const [record] = await keyRecords.read([referenceKey(name)]);
+  return record && decodeReference(record);
 }
 
-/** Undefined if there is none. Its blob may be gone, which is the same to whoever asks. */
+/** Returns undefined for a missing or deleted key. Callers must treat a missing blob as a miss too. */
 export async function readReference(
   keyRecords: KeyRecordStore,
   name: ReferenceName,
-): Promise<LeadingReference | undefined> {
+): Promise<LiveReference | undefined> {
   const reference = await findReference(keyRecords, name);
   return reference?.blob && { ...reference, blob: reference.blob };
 }

@@ -1,7 +1,9 @@
-// Finds which blobs the references among these notes need, for somebody who wants to delete them. The first question reads all
-// references, and notes in memory for each blob how the key of one of them begins; later questions read what was written since. A
-// reference that leads elsewhere by now may not have been the only one of its blob: then all are read again.
-// A reference keeps its blob from being collected, and from being deleted without force. A cache evicts the blob all the same.
+// A reverse index from blobs to the references that point to them. A reference protects its blob from GC and from an
+// unforced delete, but not from cache eviction.
+//
+// The first query scans all references and keeps, per blob, the 32-bit key prefix of one of them. Later queries read
+// only the records written since. If the indexed reference was overwritten, the blob may have others, so the index is
+// rebuilt.
 
 import { type BlobHash, type Digest, hashesEqual, hashKey, hashLength, toHash } from '../../base/digest.js';
 import type { ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
@@ -9,11 +11,11 @@ import { limits } from '../../base/limits.js';
 import { HashNumbers } from '../../store/gc/hash-set.js';
 import type { Reachability } from '../../store/gc/reachability.js';
 import type { Root } from '../../store/gc/root.js';
-import { decodeReference, isReference, type LeadingReference, type ReferenceName } from './reference.js';
+import { decodeReference, isReference, type LiveReference, type ReferenceName } from './reference.js';
 
 type Needed = Pick<Reachability, 'find' | 'findUnreachable'>;
 
-/** A blob with one of the references that need it. */
+/** A blob and one of the references that point to it. */
 export interface ReferencedBlob extends ReferenceName {
   readonly blob: BlobHash;
 }
@@ -21,20 +23,20 @@ export interface ReferencedBlob extends ReferenceName {
 export class ReferencedBlobs {
   readonly #keyRecords: ListableKeyRecords;
   #marked: HashNumbers | undefined;
-  /** Keys of references that were written since, by `hashKey`. */
+  /** The keys of references written since the index was last updated, by `hashKey`. */
   readonly #unread = new Map<string, BlobHash>();
-  /** The question that was asked last. One waits for the other. */
+  /** The most recent query. Queries run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(keyRecords: ListableKeyRecords) {
     this.#keyRecords = keyRecords;
-    keyRecords.onWritten = (note) => this.#keyRecordWritten(note);
+    keyRecords.onWritten = (record) => this.#keyRecordWritten(record);
   }
 
   #keyRecordWritten({ hash, size }: Digest): void {
     if (this.#marked === undefined || !isReference(size)) return;
     this.#unread.set(hashKey(hash), hash);
-    // Where nobody asks for long, the next question begins anew.
+    // Too many writes without a query: drop the index, and let the next query rebuild it.
     if (this.#unread.size > limits.referencesRememberedCountMax) this.#forget();
   }
 
@@ -67,11 +69,11 @@ export class ReferencedBlobs {
     }
   }
 
-  /** Undefined if none of the references whose keys begin so leads to the blob. */
+  /** Returns undefined if no reference with this key prefix points to the blob. */
   async #findMarked(blob: BlobHash, mark: number): Promise<ReferencedBlob | undefined> {
-    for await (const { key: noteKey, bytes } of this.#list(lastBefore(mark), 1)) {
-      if (markOf(noteKey) !== mark) return undefined;
-      const reference = leadingIn(bytes);
+    for await (const { key: recordKey, bytes } of this.#list(lastBefore(mark), 1)) {
+      if (markOf(recordKey) !== mark) return undefined;
+      const reference = liveReferenceIn(bytes);
       if (reference === undefined || !hashesEqual(reference.blob.hash, blob)) continue;
       const { namespace, key } = reference;
       return { blob, namespace, key };
@@ -95,10 +97,10 @@ export class ReferencedBlobs {
 
   async #markAll(): Promise<HashNumbers> {
     const marked = new HashNumbers();
-    // What is written from now on is told.
+    // Set this before the scan, so that concurrent writes are tracked.
     this.#marked = marked;
     try {
-      for await (const note of this.#list(undefined, limits.keyRecordsListedCountMax)) addMark(marked, note);
+      for await (const record of this.#list(undefined, limits.keyRecordsListedCountMax)) addMark(marked, record);
     } catch (error) {
       this.#forget();
       throw error;
@@ -106,7 +108,7 @@ export class ReferencedBlobs {
     return marked;
   }
 
-  /** From behind `after`, so many at once. */
+  /** Yields the records after `after`, reading `limit` per call. */
   async *#list(after: BlobHash | undefined, limit: number): AsyncGenerator<ListedKeyRecord> {
     for (let from = after; ; ) {
       const keyRecords = await this.#keyRecords.list(from, limit);
@@ -117,22 +119,22 @@ export class ReferencedBlobs {
   }
 }
 
-function leadingIn(bytes: Uint8Array | undefined): LeadingReference | undefined {
+function liveReferenceIn(bytes: Uint8Array | undefined): LiveReference | undefined {
   const reference = bytes && decodeReference(bytes);
   return reference?.blob && { ...reference, blob: reference.blob };
 }
 
 function addMark(marked: HashNumbers, { key, bytes }: ListedKeyRecord): void {
-  const reference = leadingIn(bytes);
+  const reference = liveReferenceIn(bytes);
   if (reference !== undefined) marked.set(reference.blob.hash, markOf(key));
 }
 
-/** The first bytes of a key, as a number. */
+/** The first four bytes of a key, as a number. */
 function markOf(key: BlobHash): number {
   return new DataView(key.buffer, key.byteOffset).getUint32(0);
 }
 
-/** The last key that sorts before all that begin so. */
+/** The last key that sorts before all keys with this prefix. */
 function lastBefore(mark: number): BlobHash | undefined {
   if (mark === 0) return undefined;
   const key = new Uint8Array(hashLength).fill(0xff);
@@ -140,7 +142,7 @@ function lastBefore(mark: number): BlobHash | undefined {
   return toHash(key);
 }
 
-/** The same answers about what is needed, with references among the roots. */
+/** Extends `find` to treat references as GC roots. */
 export function withReferences(needed: Needed, referenced: Pick<ReferencedBlobs, 'find'>): Needed {
   return {
     async find(blobs) {

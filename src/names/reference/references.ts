@@ -1,5 +1,5 @@
-// Writes references. The last writer wins, also where clocks disagree: each reference is later than the one that it replaces. A
-// reference appears only while its blob is there, and then needs it: see `referenced-blobs.ts`.
+// Writes references, last writer wins. Each timestamp is greater than the one that it replaces, even under clock skew.
+// A write succeeds only if the blob is present, and then protects it; see `referenced-blobs.ts`.
 
 import type { BlobSource, BlobStore, WriteOptions } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -13,9 +13,9 @@ export interface ReferencesDeps {
   readonly keyRecords: KeyRecordStore;
   readonly store: Pick<BlobStore, 'stat' | 'write'>;
   readonly retention: Pick<Retention, 'commitRoot' | 'hold'>;
-  /** Whether values are stored as parts, which GC deletes when no key references them. By default they are standalone blobs. */
+  /** Whether values are stored as collectable blobs, which GC deletes once unreferenced. Default: standalone. */
   readonly valuesAreCollectable?: (() => boolean) | undefined;
-  /** Whether other servers delete blobs of this store, too. */
+  /** Whether other servers also delete blobs from this store. */
   isShared(): boolean;
   readonly clock: Pick<Clock, 'now'>;
 }
@@ -23,7 +23,7 @@ export interface ReferencesDeps {
 export class References {
   constructor(private readonly deps: ReferencesDeps) {}
 
-  /** Stores a value, and makes the key reference it. */
+  /** Stores a value, and points the key to it. */
   async put(
     name: ReferenceName,
     value: BlobSource,
@@ -35,24 +35,25 @@ export class References {
     await this.set(name, digest, details).finally(release);
   }
 
-  /** Resolves when the reference is durable. `not_found` when the blob is gone. */
+  /** Resolves when the reference is durable. Throws `not_found` if the blob is missing. */
   async set(name: ReferenceName, blob: Digest, details: Reference['details'] = {}): Promise<void> {
     const { store, retention, isShared } = this.deps;
-    const look = async () => {
+    const checkBlobs = async () => {
       const [stat] = await store.stat([blob.hash], { intent: 'hold' });
-      if (stat === undefined) throw new CairnError('not_found', `there is no blob ${formatHash(blob.hash)}`);
+      if (stat === undefined) throw new CairnError('not_found', `blob ${formatHash(blob.hash)} not found`);
     };
     const write = async () => this.#write(name, await findReference(this.deps.keyRecords, name), blob, details);
     if (isShared()) {
-      // Whoever deletes the blob has it count as missing, and then looks for references: one of the two is seen.
+      // A deleter hides the blob and then scans the references. Writing before checking ensures that either it sees
+      // this reference or the check fails.
       await write();
-      await look();
+      await checkBlobs();
     } else {
-      await retention.commitRoot(look, write);
+      await retention.commitRoot(checkBlobs, write);
     }
   }
 
-  /** Returns whether there was one. Its blob stays at least until GC next reads all parts. */
+  /** Returns whether the key existed. Its blob remains at least until the next full GC scan. */
   async delete(name: ReferenceName): Promise<boolean> {
     const known = await findReference(this.deps.keyRecords, name);
     if (known?.blob === undefined) return false;

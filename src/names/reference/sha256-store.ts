@@ -1,5 +1,6 @@
-// Blobs under their SHA-256, as most build tools name them. What comes in is hashed both ways in one pass and stored once; a note
-// under the SHA-256 says which blob it is. That stays true for ever, so such a note is never wrong: at worst its blob is gone.
+// A view of the store that addresses blobs by SHA-256, as most build tools do. A write computes both hashes in one
+// pass, stores the blob once, and records an alias from the SHA-256 to it. An alias is never wrong, but its blob may
+// have been deleted.
 
 import { createHash } from 'node:crypto';
 import { Interruptible, interruptible } from '../../base/async/interruptible.js';
@@ -34,7 +35,7 @@ import { decodeTarget, encodeAlias } from './target.js';
 export interface Sha256StoreDeps {
   readonly store: NamedBlobs;
   readonly keyRecords: KeyRecordStore;
-  /** The store's. */
+  /** The durability of `store`. */
   readonly durability: Durability;
 }
 
@@ -67,18 +68,18 @@ export class Sha256Store implements NamedBlobs {
     );
   }
 
-  /** `expect` must be given: nobody could find a blob that has no name here. */
+  /** Requires `expect`, the SHA-256 under which the blob is stored. */
   async write(source: BlobSource, options: WriteOptions = {}): Promise<WriteResult> {
     const { expect, signal } = options;
-    assert(expect !== undefined, 'a blob is written under its SHA-256');
+    assert(expect !== undefined, 'a SHA-256 write requires an expected digest');
     if (!(source instanceof Uint8Array) && (expect.size ?? Number.POSITIVE_INFINITY) > limits.packedBlobBytesMax) {
       return this.#writeStream(source, expect, options);
     }
-    const bytes = source instanceof Uint8Array ? source : await gather(interruptible(source, signal), expect.size!);
+    const bytes = source instanceof Uint8Array ? source : await readSmall(interruptible(source, signal), expect.size!);
     const digest = toDigest(expect.hash, expect.size ?? bytes.length);
-    const [answer] = await this.writeMany([{ digest, bytes }], options);
-    if (answer instanceof CairnError) throw answer;
-    return answer!;
+    const [result] = await this.writeMany([{ digest, bytes }], options);
+    if (result instanceof CairnError) throw result;
+    return result!;
   }
 
   async #writeStream(
@@ -90,15 +91,15 @@ export class Sha256Store implements NamedBlobs {
     const pieces = new Interruptible(source);
     const waiting = new AbortController();
     let overtakenBy: WriteResult | undefined;
-    const lookForOther = async () => {
+    const watchForConcurrentWrite = async () => {
       await keyRecords.written(expect.hash, waiting.signal);
       const [stored] = waiting.signal.aborted ? [] : await this.stat([expect.hash], { intent: 'keep' });
       if (stored === undefined || waiting.signal.aborted) return;
       overtakenBy = { digest: toDigest(expect.hash, stored.size), existed: true, durability };
-      pieces.interrupt(new CairnError('already_exists', 'another upload was faster'));
+      pieces.interrupt(new CairnError('already_exists', 'a concurrent upload stored the blob first'));
     };
-    // If that fails, this upload goes on to its end.
-    lookForOther().catch(() => {});
+    // If the check fails, this upload simply runs to completion.
+    watchForConcurrentWrite().catch(() => {});
     try {
       const { digest, ...result } = await store.write(checked(pieces, expect), {
         ...options,
@@ -106,8 +107,8 @@ export class Sha256Store implements NamedBlobs {
         size: expect.size,
       });
       waiting.abort();
-      // Also if it is there already: whoever sends the same bytes waits for it.
-      // An alias of 0.2.0 stays as it is, since it keeps the blob from being evicted.
+      // Write the alias even if it exists, because concurrent uploads of the same bytes wait for that write. Keep the
+      // bytes of a 0.2.0 alias, which protect the blob from eviction.
       const [known] = await keyRecords.read([expect.hash]);
       await keyRecords.write([{ key: expect.hash, bytes: known ?? encodeAlias(digest) }]);
       return { ...result, digest: toDigest(expect.hash, digest.size) };
@@ -128,31 +129,30 @@ export class Sha256Store implements NamedBlobs {
     const names = good
       .map(({ digest }, index): KeyRecord => ({ key: digest.hash, bytes: encodeAlias(named[index]!.digest) }))
       .filter(({ key }) => !hashesEqual(key, emptyHash));
-    // Together, so that they wait for the disk once.
-    const [answers] = await Promise.all([store.writeMany(named, options), keyRecords.keep(names)]);
-    // While a blob was not there yet, its note may have been taken for a stale one.
+    // Write both concurrently, so that they wait for the disk only once.
+    const [results] = await Promise.all([store.writeMany(named, options), keyRecords.keep(names)]);
+    // Repeat, because an alias may have been dropped as stale before its blob was stored.
     await keyRecords.keep(names);
     let next = 0;
     return refused.map((refusal, index) => {
       if (refusal !== undefined) return refusal;
-      const answer = answers[next++]!;
-      return answer instanceof CairnError ? answer : { ...answer, digest: blobs[index]!.digest };
+      const result = results[next++]!;
+      return result instanceof CairnError ? result : { ...result, digest: blobs[index]!.digest };
     });
   }
 }
 
-/** The blobs that these SHA-256 hashes name. They may be gone. */
+/** Resolves SHA-256 aliases. The blobs may have been deleted. */
 export async function findAliased(
   keyRecords: KeyRecordStore,
   hashes: readonly BlobHash[],
 ): Promise<(Digest | undefined)[]> {
-  return (await keyRecords.read(hashes)).map((note, index) => {
-    if (note !== undefined) return decodeTarget(note);
+  return (await keyRecords.read(hashes)).map((record, index) => {
+    if (record !== undefined) return decodeTarget(record);
     return hashesEqual(hashes[index]!, emptyHash) ? emptyDigest : undefined;
   });
 }
 
-/** The name of these bytes here. */
 export function sha256Digest(bytes: Uint8Array): Digest {
   return toDigest(toHash(createHash('sha256').update(bytes).digest()), bytes.length);
 }
@@ -166,8 +166,8 @@ function refusalOf(expected: Digest, actual: Digest): CairnError | undefined {
   }
 }
 
-/** Copies the pieces of a small blob into one. More than were announced are refused at once. */
-async function gather(source: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
+/** Buffers a small blob. Fails as soon as the source exceeds `size`. */
+async function readSmall(source: AsyncIterable<Uint8Array>, size: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(size);
   let length = 0;
   for await (const piece of source) {
@@ -178,7 +178,7 @@ async function gather(source: AsyncIterable<Uint8Array>, size: number): Promise<
   return bytes.subarray(0, length);
 }
 
-/** Passes the pieces on, and fails at their end unless they were what is expected. */
+/** Yields the pieces, and throws at the end unless they match `expect`. */
 async function* checked(pieces: Interruptible, expect: ExpectedBlob): AsyncGenerator<Uint8Array> {
   const sha256 = createHash('sha256');
   let size = 0;

@@ -1,5 +1,5 @@
-// Finds notes whose blobs are gone, as they are after a cache has evicted them. All notes are looked at when many blobs have gone
-// since the last time: so the work, and what stale notes take up, follow the deletions.
+// Drops key records whose blobs are gone, typically after cache eviction. A full scan runs only after many deletions,
+// so both the work and the space of stale records are proportional to the deletions.
 
 import type { Clock } from '../../base/clock.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
@@ -8,19 +8,19 @@ import { limits } from '../../base/limits.js';
 import { deletedAt, timeOf } from './reference.js';
 import { decodeTarget } from './target.js';
 
-/** The deletions after which notes are looked at, as a part of the number of notes. */
-const deletedPartMin = 0.25;
+/** A scan is due when the deletions since the last one exceed this fraction of the key records. */
+const deletedFractionMin = 0.25;
 
-/** A note with the blob that it leads to; undefined if it is damaged. */
+/** A key record and its target blob, which is undefined if the record is damaged. */
 export interface NamingKeyRecord extends FoundKeyRecord {
   readonly blob: BlobHash | undefined;
 }
 
 export interface StaleKeyRecordsDeps {
   readonly keyRecords: Pick<LocalKeyRecordStore, 'count' | 'list'>;
-  /** Drops those of the notes whose blobs are gone. */
+  /** Drops those of the records whose blobs are gone. */
   dropStale(keyRecords: readonly NamingKeyRecord[]): Promise<void>;
-  /** Grows with each deletion. */
+  /** A counter that increases with each blob deletion. */
   deletedCount(): number;
   readonly clock: Pick<Clock, 'after' | 'now'>;
   readonly onFailed: (error: unknown) => void;
@@ -28,10 +28,10 @@ export interface StaleKeyRecordsDeps {
 
 export class StaleKeyRecords {
   readonly #deps: StaleKeyRecordsDeps;
-  /** How many blobs had been deleted when the last look was over. Nobody knows that of an earlier process, so a look is due at first. */
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  /** `deletedCount` at the end of the last scan. It is not persisted, so a scan is due after each start. */
+  #deletedAtLastScan = Number.NEGATIVE_INFINITY;
   #cancel = () => {};
-  #looking: Promise<void> = Promise.resolve();
+  #scanning: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   constructor(deps: StaleKeyRecordsDeps) {
@@ -41,15 +41,15 @@ export class StaleKeyRecords {
   start(): void {
     const { clock, keyRecords, deletedCount, onFailed } = this.#deps;
     this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
-      const isDue = keyRecords.count > 0 && deletedCount() - this.#lookedAt > deletedPartMin * keyRecords.count;
-      if (isDue) this.#looking = this.look().catch(onFailed);
-      void this.#looking.then(() => {
+      const isDue =
+        keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
+      if (isDue) this.#scanning = this.look().catch(onFailed);
+      void this.#scanning.then(() => {
         if (!this.#isClosed) this.start();
       });
     });
   }
 
-  /** Looks at all notes now. */
   async look(): Promise<void> {
     const { keyRecords, dropStale, deletedCount, clock } = this.#deps;
     const now = clock.now();
@@ -57,25 +57,25 @@ export class StaleKeyRecords {
     let after: BlobHash | undefined;
     for (let isLast = false; !isLast && !this.#isClosed; ) {
       const found = await keyRecords.list(after, limits.keyRecordsListedCountMax);
-      // A deleted key wins over older copies on other nodes, until these must have heard of it. What a clock that is fast has dated wins
-      // over what is written now, unless its writer knows it.
-      const isOld = (note: Uint8Array) => timeOf(note) <= (deletedAt(note) === undefined ? now : deletedBefore);
+      // Keep a tombstone until all replicas must have seen it, or an older value could reappear. Keep a record dated in
+      // the future by a fast clock, because a writer must read it to supersede it.
+      const isOld = (record: Uint8Array) => timeOf(record) <= (deletedAt(record) === undefined ? now : deletedBefore);
       const old = found.filter(({ bytes }) => bytes === undefined || isOld(bytes));
-      await dropStale(old.map((note) => ({ ...note, blob: note.bytes && decodeTarget(note.bytes).hash })));
+      await dropStale(old.map((record) => ({ ...record, blob: record.bytes && decodeTarget(record.bytes).hash })));
       after = found.at(-1)?.key;
       isLast = found.length < limits.keyRecordsListedCountMax;
     }
-    this.#lookedAt = deletedCount();
+    this.#deletedAtLastScan = deletedCount();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancel();
-    await this.#looking;
+    await this.#scanning;
   }
 }
 
-/** For a node by itself. `has` tells whether a blob is there at this moment. */
+/** `dropStale` for an unreplicated store. `has` reports whether a blob is currently present. */
 export async function dropStaleAlone(
   keyRecords: Pick<LocalKeyRecordStore, 'drop'>,
   has: (blob: BlobHash) => boolean,

@@ -1,8 +1,8 @@
-// Finds the blobs that 0.2.0 stored under their SHA-256. That release did not record whether such a blob is a git-lfs object or an
-// entry of a build cache, so a cache does not evict them until the operator has allowed it.
+// Finds the blobs that 0.2.0 stored under their SHA-256. That release did not record whether such a blob is a git-lfs
+// object or a build cache entry, so a cache does not evict them until the operator allows it.
 //
-// Such aliases can still appear, from a restore or from a node that is not upgraded yet. Their blobs come with a lease, so it is enough
-// to read all aliases again once for each lease period.
+// A restore or a node that is not yet upgraded can add more such aliases. Their blobs come with a lease, so one rescan
+// per lease period is enough.
 
 import type { Clock } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -19,7 +19,7 @@ export interface UnclassifiedBlobsDeps {
   readonly kv: Pick<KvStore, 'get' | 'txn'>;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly leaseSeconds: number;
-  /** All notes of the cluster, in order of keys; an empty page is the end. */
+  /** Lists the cluster's key records, sorted by key. An empty page marks the end. */
   listNotes(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
 }
 
@@ -33,7 +33,7 @@ export class UnclassifiedBlobs {
     this.#deps = deps;
   }
 
-  /** The size of those that the last `find` returned. */
+  /** The total size of the blobs that the last `find` returned. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -56,7 +56,7 @@ export class UnclassifiedBlobs {
     return this.#found;
   }
 
-  /** Durable, and for all nodes of the cluster. */
+  /** The setting is durable and cluster-wide. */
   async allowEviction(): Promise<void> {
     await this.#deps.kv.txn({ success: [{ kind: 'put', key: evictableKey, value: new Uint8Array(0) }] });
     this.#bytes = 0;

@@ -1,5 +1,5 @@
-// Adds records to the end of a stream, in two steps. First they are stored, durable and on as many nodes as any blob. Then one transaction
-// makes them a part of the stream. It holds only if the tail is as it was: so a stream has one order, whichever nodes write to it.
+// Appends records to a stream in two steps: store them as a durable, replicated blob, then commit them with a
+// compare-and-swap on the stream's tail. That gives the stream a total order, whichever nodes write to it.
 
 import { concatBytes } from '../../base/bytes.js';
 import type { Clock } from '../../base/clock.js';
@@ -22,20 +22,17 @@ export interface AppendDeps extends NewBlobsDeps {
   readonly nodeId: string;
 }
 
-/** Records that are durable, and no part of the stream yet. */
+/** Records that are durable but not yet committed. */
 export interface StoredRecords {
-  /** The tail as it is with them. */
+  /** The tail after these records are committed. */
   readonly tail: StreamTail;
-  /**
-   * Makes them a part of the stream, if the tail before them was written at this revision. Undefined if another writer has changed it
-   * since, and nothing was added.
-   */
+  /** Commits the records if the previous tail is still at `revision`. Returns undefined on conflict. */
   commit(revision: number): Promise<KnownTail | undefined>;
-  /** To be called when they are a part of the stream, or never will be. */
+  /** Call once the records are committed or abandoned. */
   release(): void;
 }
 
-/** The tail as it is then; undefined if another writer has changed it, and nothing was added. */
+/** Returns the new tail, or undefined if another writer changed it first and nothing was appended. */
 export async function appendRecords(
   deps: AppendDeps,
   { tail, revision }: KnownTail,
@@ -49,7 +46,7 @@ export async function appendRecords(
   }
 }
 
-/** Stores what will follow this tail, perhaps before that is written: `written` resolves when it is. */
+/** Stores the records that follow `tail`. If that tail's commit is still in flight, pass it as `written`. */
 export async function storeRecords(
   deps: AppendDeps,
   tail: StreamTail,
@@ -67,7 +64,7 @@ export async function storeRecords(
   const expect = digestBlob(whole);
   const piece = { start, end, marks: [...earlier.marks, ...added], blob: expect.hash, blobStart: start };
   const changedAt = Math.max(clock.now(), tail.changedAt);
-  const metadata = placeOfLatestMetadata(added, tail.end) ?? tail.metadata;
+  const metadata = rangeOfLatestMetadata(added, tail.end) ?? tail.metadata;
   const bitRate = addedRate(tail, changedAt, bytes.length);
   const next: StreamTail = { ...tail, end, runs, nodeId, changedAt, bitRate, ...(metadata && { metadata }) };
 
@@ -96,7 +93,7 @@ export async function storeRecords(
       );
       if (!succeeded) return undefined;
       pieces.remember(tail.id, { ...piece, start: tail.end, marks: added }, bytes);
-      if (earlier.replaced.length > 0) retention.release(piecesNeed(earlier.replaced));
+      if (earlier.replaced.length > 0) retention.release(piecesReferrer(earlier.replaced));
       return { tail: next, revision };
     },
     release: stored.release,
@@ -109,7 +106,7 @@ interface Earlier {
   readonly replaced: readonly StreamPiece[];
 }
 
-/** The pieces that are stored once more, with what is added now. */
+/** Reads the earlier pieces that are to be merged with the new records. */
 async function joinedWith(
   { pieces, store }: AppendDeps,
   { id, end }: StreamTail,
@@ -124,14 +121,14 @@ async function joinedWith(
     return { start, runs, earlier: { bytes, marks: replaced.flatMap(({ marks }) => marks), replaced } };
   } catch (error) {
     if (errorCode(error) !== 'corrupt') throw error;
-    // What cannot be read stays where it is, and the stream goes on.
+    // Skip the merge if a piece is unreadable, so that the append still succeeds.
     return { start: end, runs: [], earlier: { bytes: [], marks: [], replaced: [] } };
   } finally {
     await source.close();
   }
 }
 
-function placeOfLatestMetadata(marks: readonly RecordMark[], start: number): StreamTail['metadata'] {
+function rangeOfLatestMetadata(marks: readonly RecordMark[], start: number): StreamTail['metadata'] {
   let found: StreamTail['metadata'];
   let at = start;
   for (const { length, isMetadata } of marks) {
@@ -141,8 +138,8 @@ function placeOfLatestMetadata(marks: readonly RecordMark[], start: number): Str
   return found;
 }
 
-/** What pieces need by themselves. */
-export function piecesNeed(pieces: readonly StreamPiece[]): Referrer {
+/** The references of these pieces. */
+export function piecesReferrer(pieces: readonly StreamPiece[]): Referrer {
   return {
     async mark(marks) {
       for (const { blob, start, end } of pieces) marks.add(blob, end - start);

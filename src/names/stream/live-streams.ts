@@ -1,5 +1,5 @@
-// Live streams: records that are appended under a key while others read them. Any node of a cluster publishes and sends any stream:
-// what belongs to a stream, and in which order, is in the metadata that all of them share, and the bytes are parts in their store.
+// Live streams: append-only logs of records that clients can read while they grow. Any node can accept or serve any
+// stream, because the order of its pieces is in the shared metadata and their bytes are collectable blobs.
 
 import { setMaxListeners } from 'node:events';
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
@@ -27,23 +27,23 @@ import { StreamWriter } from './stream-writer.js';
 export interface LiveStreamsDeps extends StreamCatalogDeps, Omit<AppendDeps, 'pieces'>, Pick<SettleDeps, 'diskSpace'> {
   /** The rows under `streamKeys.tailsPrefix`. Closed with the streams. */
   readonly rows: FollowedRows;
-  /** Whether this node finishes what that one has left undone. */
+  /** Whether this node takes over the unfinished work of `nodeId`. */
   standsInFor(nodeId: string): boolean;
-  /** Told why a stream that is over has not become a blob yet. It is tried again. */
+  /** Called when settling an ended stream (merging it into one blob) fails. It is retried later. */
   onFailed(error: unknown): void;
 }
 
 export interface StreamStatus {
   readonly stream: StreamRow;
   readonly size: number;
-  /** The node that got the latest records; undefined when the blob has been made. */
+  /** The node that accepted the latest records; undefined once the stream is settled. */
   readonly nodeId: string | undefined;
   readonly bitRate: number;
-  /** Who follows the stream at this node. */
+  /** The number of readers on this node. */
   readonly readers: number;
 }
 
-/** A part of a stream; without an end all that there will be. */
+/** A byte range of a stream. Without `end`, it follows the stream until that ends. */
 export interface StreamPart {
   readonly start: number;
   readonly end?: number | undefined;
@@ -56,11 +56,11 @@ export class LiveStreams {
   readonly #appending: AppendDeps;
   readonly #reading: StreamReaderDeps;
   readonly #leaving = new AbortController();
-  /** By the stream's id. */
+  /** Reader counts by stream id. */
   readonly #readers = new Map<string, number>();
-  /** Streams that are becoming blobs, or are being removed, by id. */
+  /** Streams being settled or removed, by id. */
   readonly #settling = new Map<string, Promise<void>>();
-  /** Streams that had no room as blobs, by id: since when, and why. */
+  /** Streams that could not be settled for lack of space or because of their size, by id. */
   readonly #stuck = new Map<string, { readonly since: number; readonly error: CairnError }>();
   #cancelSweep = () => {};
 
@@ -70,7 +70,7 @@ export class LiveStreams {
     this.#tails = new StreamTails(deps.rows, this.#leaving.signal);
     const pieces = new StreamPieces(deps);
     this.#appending = { ...deps, pieces };
-    // Every publisher listens to it.
+    // Every publisher adds a listener.
     setMaxListeners(0, this.#leaving.signal);
     this.#reading = {
       ...{ pieces, tails: this.#tails, store: deps.store, leaving: this.#leaving.signal },
@@ -81,25 +81,25 @@ export class LiveStreams {
     };
   }
 
-  /** From now on, what was left undone is done: by this process before it ended, or by another node. */
+  /** Starts periodically settling the streams that an earlier process or another node left unfinished. */
   startSweeping(): void {
     this.#sweep();
   }
 
-  /** How many streams get their records at this node. */
+  /** The number of live streams being published through this node. */
   get publishedCount(): number {
     let count = 0;
     for (const { state, nodeId } of this.#tails.all()) if (state === 'live' && nodeId === this.#deps.nodeId) count++;
     return count;
   }
 
-  /** Begins a stream or goes on with a live one, from then on in place of whoever published it before. */
+  /** Creates a stream or resumes a live one, fencing off any previous publisher. */
   async publish(key: string, options: PublishOptions = {}): Promise<StreamWriter> {
     const known = await this.#catalog.takeOver(key, options);
     return new StreamWriter({ ...this.#appending, leaving: this.#leaving.signal }, known);
   }
 
-  /** Appends all of the records or none, and returns the tail. `conflict` if the stream does not end at `at`, where that is given. */
+  /** Appends the records atomically, and returns the tail. Throws `conflict` if `at` is given and is not the end. */
   async append(
     key: string,
     records: readonly StreamRecord[],
@@ -109,7 +109,7 @@ export class LiveStreams {
     const bytes = records.reduce((sum, record) => sum + record.bytes.length, 0);
     if (records.length > limits.pieceRecordsCountMax || bytes > limits.pieceBytesMax) {
       const most = `${limits.pieceRecordsCountMax} records, and ${limits.pieceBytesMax} bytes`;
-      throw new CairnError('too_large', `one call appends at most ${most}`);
+      throw new CairnError('too_large', `one call can append at most ${most}`);
     }
     const { tail } = await untilCommitted(this.#deps, async (): Promise<KnownTail | undefined> => {
       const known = await this.#catalog.open(key, options);
@@ -117,13 +117,13 @@ export class LiveStreams {
         throw new CairnError('conflict', `the stream ends at ${known.tail.end}, not at ${at}`);
       }
       if (records.length === 0) return known;
-      // Whoever publishes the stream is told that somebody else has written to it.
+      // Clear the publisher's name, so that it gets `conflict` if it tries to resume.
       return appendRecords(this.#appending, { ...known, tail: { ...known.tail, publisher: undefined } }, records);
     });
     return tail;
   }
 
-  /** `not_found` when there is none. */
+  /** Throws `not_found` if there is no such stream. */
   async find(key: string): Promise<StreamRow> {
     const row = await this.#catalog.read(key);
     if (row === undefined) throw noStream(key);
@@ -142,7 +142,7 @@ export class LiveStreams {
     };
   }
 
-  /** In order of their keys. */
+  /** Sorted by key. */
   list(options: Parameters<StreamCatalog['list']>[0]): Promise<StreamRow[]> {
     return this.#catalog.list(options);
   }
@@ -151,14 +151,14 @@ export class LiveStreams {
     return this.#catalog.count();
   }
 
-  /** What somebody reads who joins now: the latest metadata, if there is any, and all that comes. */
+  /** The ranges for a reader that joins now: the latest metadata record, if any, then all future records. */
   async partsFromNow(stream: StreamRow): Promise<readonly StreamPart[]> {
     const tail = (await this.#catalog.readTail(stream.id))?.tail;
     const live = { start: await this.#endOf(stream, tail) };
     return tail?.metadata === undefined ? [live] : [tail.metadata, live];
   }
 
-  /** How long a stream is. Since its row was read it may have ended and become a blob, which has no tail. */
+  /** The stream's size. If it was settled after its row was read, it has no tail, so the row is read again. */
   async #endOf({ key, id, over }: StreamRow, tail: StreamTail | undefined): Promise<number> {
     const known = over?.size ?? tail?.end;
     if (known !== undefined) return known;
@@ -166,38 +166,38 @@ export class LiveStreams {
     return (row?.id === id && row.over?.size) || 0;
   }
 
-  /** The records of a stream, some at once, as soon as there are any. */
-  records(stream: StreamRow, part: StreamPart, signal: AbortSignal): AsyncGenerator<readonly PlacedRecord[]> {
+  /** Yields batches of records as they become available. */
+  records(stream: StreamRow, range: StreamPart, signal: AbortSignal): AsyncGenerator<readonly PlacedRecord[]> {
     return this.#counted(
       stream,
-      this.#read(stream, part, signal, (reader) => reader.records()),
+      this.#read(stream, range, signal, (reader) => reader.records()),
     );
   }
 
-  /** The bytes of a stream, as soon as there are any. */
-  bytes(stream: StreamRow, part: StreamPart, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+  /** Yields bytes as they become available. */
+  bytes(stream: StreamRow, range: StreamPart, signal: AbortSignal): AsyncGenerator<Uint8Array> {
     return this.#counted(
       stream,
-      this.#read(stream, part, signal, (reader) => reader.bytes()),
+      this.#read(stream, range, signal, (reader) => reader.bytes()),
     );
   }
 
-  /** Ends a stream. It becomes a blob in the background. With `left`, a publisher ends only what he has published: else `conflict`. */
+  /** Ends a stream and settles it in the background. With `left`, throws `conflict` unless that is still the tail. */
   async stop(key: string, left?: KnownTail): Promise<StreamRow> {
     const row = await this.#catalog.stop(key, left);
     if (row.blob === undefined) this.#settle(row.id);
     return row;
   }
 
-  /** Resolves when the blob has been made of a stream that is over. Fails if this node has found that there is no room for it. */
+  /** Waits until an ended stream is merged into one blob. Throws if this node found that the blob does not fit. */
   async settled(stream: StreamRow, signal: AbortSignal): Promise<StreamRow> {
-    const answered = new AbortController();
-    const ends = AbortSignal.any([signal, answered.signal]);
+    const done = new AbortController();
+    const ends = AbortSignal.any([signal, done.signal]);
     try {
       for (;;) {
         const seen = this.#tails.find(stream.id);
         const row = await this.find(stream.key);
-        // The key may have another stream by now.
+        // The key may have been reused for another stream.
         if (row.id !== stream.id) throw noStream(stream.key);
         if (row.blob !== undefined) return row;
         refuseWhenCanceled(signal);
@@ -209,7 +209,7 @@ export class LiveStreams {
         await Promise.race(settling === undefined ? [changed] : [changed, settling]);
       }
     } finally {
-      answered.abort();
+      done.abort();
     }
   }
 
@@ -217,9 +217,11 @@ export class LiveStreams {
     this.#settle(await this.#catalog.remove(key));
   }
 
-  /** Ends all calls that wait for something: other nodes go on with them. */
+  /** Fails all waiting calls with `unavailable`, so that clients resume on another node. */
   leave(): void {
-    this.#leaving.abort(new CairnError('unavailable', 'this server stops: go on at another, or here in a moment'));
+    this.#leaving.abort(
+      new CairnError('unavailable', 'this server is stopping: resume on another, or retry here shortly'),
+    );
   }
 
   async close(): Promise<void> {
@@ -232,11 +234,11 @@ export class LiveStreams {
 
   async *#read<T>(
     { key, id }: Pick<StreamRow, 'key' | 'id'>,
-    part: StreamPart,
+    range: StreamPart,
     signal: AbortSignal,
     next: (reader: StreamReader) => Promise<T | undefined>,
   ): AsyncGenerator<T> {
-    const reader = new StreamReader(this.#reading, { key, id, ...part, signal });
+    const reader = new StreamReader(this.#reading, { key, id, ...range, signal });
     try {
       for (let read = await next(reader); read !== undefined; read = await next(reader)) yield read;
     } finally {
@@ -244,7 +246,7 @@ export class LiveStreams {
     }
   }
 
-  /** Counts whoever takes the items among the readers of a stream. */
+  /** Counts the consumer as a reader of the stream while it iterates. */
   async *#counted<T>({ id }: StreamRow, items: AsyncGenerator<T>): AsyncGenerator<T> {
     this.#readers.set(id, (this.#readers.get(id) ?? 0) + 1);
     try {
@@ -278,8 +280,8 @@ export class LiveStreams {
     const settling = settleStream(deps, id, this.#leaving.signal)
       .catch((error: unknown) => {
         if (this.#leaving.signal.aborted) return;
-        const hasNoRoom = error instanceof CairnError && (error.code === 'no_space' || error.code === 'too_large');
-        if (hasNoRoom) this.#stuck.set(id, { since: this.#deps.clock.now(), error });
+        const doesNotFit = error instanceof CairnError && (error.code === 'no_space' || error.code === 'too_large');
+        if (doesNotFit) this.#stuck.set(id, { since: this.#deps.clock.now(), error });
         this.#deps.onFailed(error);
       })
       .finally(() => this.#settling.delete(id));

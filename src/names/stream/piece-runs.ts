@@ -1,10 +1,10 @@
-// Which pieces of a stream become one. A live stream may add a small piece many times a second, for weeks. So when it has sixteen small
-// pieces at its end, they are stored once more as one, together with what is being added; of sixteen such pieces one is made again, as
-// long as that is not too large. So each byte is written a few times at most, and few pieces stay small.
+// Plans the tiered compaction of a stream's pieces. A stream may append many small pieces per second for weeks. Every
+// sixteen pieces of one level at its end are merged, as part of an append, into one piece of the next level, up to a
+// size limit. Each byte is thus rewritten only a few times, and few pieces stay small.
 
 import { limits } from '../../base/limits.js';
 
-/** Pieces one behind the other that were joined equally often. */
+/** Consecutive pieces of one level. */
 export interface Run {
   readonly start: number;
   readonly pieces: number;
@@ -12,13 +12,13 @@ export interface Run {
 }
 
 export interface Joined {
-  /** Where the new piece begins: it has all that lies behind. */
+  /** The start of the new piece, which extends to the end of the stream. */
   readonly start: number;
-  /** From the pieces that were never joined up. They lie at the end. */
+  /** Indexed by level. Level 0, the unmerged pieces, is nearest the end of the stream. */
   readonly runs: readonly Run[];
 }
 
-/** What becomes of the runs when so many records are added behind `end`, up to `newEnd`. */
+/** Plans an append of `records` records that extends the stream from `end` to `newEnd`. */
 export function joinRuns(runs: readonly Run[], end: number, newEnd: number, records: number): Joined {
   const after = [...runs];
   let start = end;
@@ -31,7 +31,7 @@ export function joinRuns(runs: readonly Run[], end: number, newEnd: number, reco
       return { start, runs: after };
     }
     joined += run.records;
-    // What is large enough stays as it is, and so does all before it.
+    // The merged piece would be too large. Leave this run and all earlier ones as they are for good.
     if (newEnd - run.start > limits.pieceBytesMax || joined > limits.pieceRecordsCountMax) return { start, runs: [] };
     start = run.start;
     after[level] = { start: newEnd, pieces: 0, records: 0 };

@@ -1,5 +1,5 @@
-// The latest pieces of streams, in memory. Nearly all readers want those, and each of them is read from a store at most once. The bytes
-// lie in blocks, which readers share: one that stalls holds a block, and not the piece.
+// A FIFO cache of the latest pieces of streams, which nearly all readers want. Pieces are split into shared blocks, so
+// that a stalled reader pins one block rather than a whole piece.
 
 import { concatBytes } from '../../base/bytes.js';
 import { limits } from '../../base/limits.js';
@@ -8,20 +8,20 @@ import type { StreamPiece } from './stream-rows.js';
 interface RecentPiece extends StreamPiece {
   readonly id: string;
   readonly blocks: readonly Uint8Array[];
-  /** Bytes that it takes, about. */
+  /** Approximate memory use in bytes. */
   readonly memory: number;
 }
 
 const blockBytes = limits.followedBytesMax;
 
 export class RecentPieces {
-  /** Of each stream in order, each behind the one before it. */
+  /** The pieces of each stream, sorted by offset and not overlapping. */
   readonly #ofStream = new Map<string, RecentPiece[]>();
-  /** Those of all streams, the oldest first. */
+  /** The pieces of all streams, oldest first. */
   readonly #all = new Set<RecentPiece>();
   #memory = 0;
 
-  /** Does nothing with a piece that does not lie behind all others of its stream. */
+  /** Ignores a piece that starts before the end of the stream's last cached piece. */
   add(id: string, piece: StreamPiece, bytes: Uint8Array): void {
     const pieces = this.#ofStream.get(id) ?? [];
     if (piece.start < (pieces.at(-1)?.end ?? 0)) return;
@@ -37,7 +37,7 @@ export class RecentPieces {
     }
   }
 
-  /** The piece that has the byte at this offset. */
+  /** Finds the piece that contains `offset`. */
   find(id: string, offset: number): RecentPiece | undefined {
     const pieces = this.#ofStream.get(id) ?? [];
     let [low, high] = [0, pieces.length];
@@ -50,7 +50,7 @@ export class RecentPieces {
     return found !== undefined && found.start <= offset ? found : undefined;
   }
 
-  /** The bytes from `start` to `end`, if one piece has them all. They must not be changed. */
+  /** Returns [`start`, `end`) if one piece contains it. The caller must not modify the bytes. */
   read(id: string, start: number, end: number): Uint8Array | undefined {
     const piece = this.find(id, start);
     if (piece === undefined || piece.end < end) return undefined;
@@ -72,7 +72,7 @@ export class RecentPieces {
   }
 }
 
-/** Copies, since a short record may be a part of a long message, all of which it would keep in memory. */
+/** Copies, because a view of a short record could keep a large message buffer alive. */
 function blocksOf(bytes: Uint8Array): Uint8Array[] {
   const count = Math.ceil(bytes.length / blockBytes);
   return Array.from(

@@ -1,5 +1,5 @@
-// What is left to do when a stream is over: its bytes become one blob, which takes the place of all pieces. And when it was removed:
-// the pieces go. Every step can be done again, by any node, until the tail is gone.
+// Settles a stream: merges the pieces of an ended stream into one blob, or deletes the pieces of a removed one. Every
+// step is idempotent, and any node can retry until the tail is deleted.
 
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -8,7 +8,7 @@ import type { DiskSpace } from '../../base/node/disk-space.js';
 import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { NewBlobs, type NewBlobsDeps } from '../../store/gc/new-blobs.js';
-import { piecesNeed } from './append-records.js';
+import { piecesReferrer } from './append-records.js';
 import type { StreamCatalog } from './stream-catalog.js';
 import {
   decodePiece,
@@ -22,15 +22,15 @@ import {
 } from './stream-rows.js';
 import { type KnownTail, tailUnchanged } from './stream-tails.js';
 
-/** A stream that becomes a blob takes at most this part of the free space, since others write, too. */
-const settledRoomPartMax = 0.75;
+/** The fraction of the free space that settling may use. The rest is left for other writers. */
+const freeSpaceFractionMax = 0.75;
 
 export interface SettleDeps extends NewBlobsDeps {
   readonly kv: KvStore;
   readonly catalog: Pick<StreamCatalog, 'readTail'>;
-  /** All bytes of a stream that is over. */
+  /** Reads all bytes of an ended stream. */
   bytesOf(stream: Pick<StreamRow, 'key' | 'id'>, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Of the disk that blobs are first written to. */
+  /** The space on the disk to which blobs are first written. */
   diskSpace(): Promise<DiskSpace>;
 }
 
@@ -47,7 +47,7 @@ export async function settleStream(deps: SettleDeps, id: string, signal: AbortSi
   }
 }
 
-/** False if the stream has been removed meanwhile. */
+/** Returns false if the stream was removed or changed concurrently. */
 async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSignal): Promise<boolean> {
   const { kv, catalog, retention, bytesOf } = deps;
   const { tail } = known;
@@ -55,7 +55,7 @@ async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSigna
   const row = item && decodeStream(item.value);
   if (row?.id !== tail.id) return false;
   if (row.blob !== undefined) return changePieces(deps, known, row.blob);
-  await refuseWithoutRoom(deps, tail);
+  await checkFreeSpace(deps, tail);
   const stored = new NewBlobs(deps);
   try {
     const { hash } = await stored.write(bytesOf(tail, signal), { signal });
@@ -76,19 +76,22 @@ async function joinPieces(deps: SettleDeps, known: KnownTail, signal: AbortSigna
   }
 }
 
-/** Finds out before the disk is full. The pieces stay, and can be read. */
-async function refuseWithoutRoom({ diskSpace }: SettleDeps, { key, end }: StreamTail): Promise<void> {
+/** Fails early instead of filling the disk. The pieces remain readable. */
+async function checkFreeSpace({ diskSpace }: SettleDeps, { key, end }: StreamTail): Promise<void> {
   const name = JSON.stringify(key);
   if (end > limits.blobBytesMax) {
-    throw new CairnError('too_large', `the stream ${name} stays in pieces: it has ${end} bytes, more than any blob`);
+    throw new CairnError(
+      'too_large',
+      `cannot merge stream ${name} into one blob: ${end} bytes exceed the maximum blob size`,
+    );
   }
   const { totalBytes, freeBytes } = await diskSpace();
-  if (totalBytes === 0 || end <= settledRoomPartMax * freeBytes) return;
-  const message = `the stream ${name} stays in pieces: the disk has no room for its ${end} bytes once more`;
+  if (totalBytes === 0 || end <= freeSpaceFractionMax * freeBytes) return;
+  const message = `cannot merge stream ${name} into one blob: not enough free space for a copy of its ${end} bytes`;
   throw new CairnError('no_space', message);
 }
 
-/** Has the pieces be parts of a blob, or removes them. False if the tail has changed meanwhile. */
+/** Points the pieces into the blob `whole`, or deletes them if it is undefined. Returns false if the tail changed. */
 async function changePieces(
   { kv, retention }: SettleDeps,
   known: KnownTail,
@@ -96,7 +99,7 @@ async function changePieces(
 ): Promise<boolean> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
-    // Each row becomes longer by its place in the blob, and a full page still fits into one transaction.
+    // Each row grows by its offset in the blob. A page of this size still fits into one transaction.
     const page = await kv.range(prefixRange(streamKeys.pieces(known.tail.id)), { after, limit: 100 });
     if (page.items.length === 0) break;
     const pieces: StreamPiece[] = page.items.map(({ key, value }) => decodePiece(key, value));
@@ -109,7 +112,7 @@ async function changePieces(
       ),
     });
     if (!succeeded) return false;
-    retention.release(piecesNeed(pieces));
+    retention.release(piecesReferrer(pieces));
     after = page.items.at(-1)!.key;
     more = page.more;
   }

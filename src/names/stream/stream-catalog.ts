@@ -1,4 +1,4 @@
-// Which streams there are, and the transactions by which they begin, end, and go.
+// The catalog of streams, with the transactions that create, stop and remove them.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -26,21 +26,18 @@ export interface StreamCatalogDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly nodeId: string;
-  /** Tells everybody that a stream has begun or ended, in the transaction that has this operation. */
+  /** Returns an operation that broadcasts the start or stop of a stream when its transaction commits. */
   announce(change: 'started' | 'stopped', key: string): Operation;
 }
 
 export interface OpenStreamOptions {
-  /** Only this stream will do, and none is begun. */
+  /** Requires the existing stream with this id, and never creates one. */
   readonly id?: string | undefined;
   readonly contentType?: string | undefined;
 }
 
 export interface PublishOptions extends OpenStreamOptions {
-  /**
-   * What the publisher calls itself. With an `id` it goes on with a stream of its own: `conflict` if somebody else has written to that
-   * since.
-   */
+  /** The publisher's self-chosen name. With `id`, resuming throws `conflict` if another client has written since. */
   readonly publisher?: string | undefined;
 }
 
@@ -51,32 +48,32 @@ export class StreamCatalog {
     this.#deps = deps;
   }
 
-  /** Undefined when there is none under the key. */
   async read(key: string): Promise<StreamRow | undefined> {
     const item = await this.#deps.kv.get(streamKeys.stream(key));
     return item && decodeStream(item.value);
   }
 
-  /** Undefined for a stream whose blob has been made, or that is gone. */
+  /** Returns undefined if the stream is settled or deleted. */
   async readTail(id: string): Promise<KnownTail | undefined> {
     const item = await this.#deps.kv.get(streamKeys.tail(id));
     return item && { tail: decodeTail(item.value), revision: item.revision };
   }
 
   /**
-   * The tail of the live stream under a key, which is begun if there is none. `already_exists` when the key has a stream that is
-   * over; for a stream that was named `not_found` or `failed_precondition`.
+   * Returns the tail of the live stream under `key`, creating the stream if there is none. Throws `already_exists` if
+   * the stream has ended. With `id`, throws `not_found` for a missing stream and `failed_precondition` for an ended
+   * one.
    */
   open(key: string, options: OpenStreamOptions): Promise<KnownTail> {
     return this.#open(key, options, async (known) => known);
   }
 
-  /** As `open`, but from then on, whoever wrote to the stream before cannot. */
+  /** Like `open`, but also fences off the previous publisher. */
   takeOver(key: string, options: PublishOptions): Promise<KnownTail> {
     const { id, publisher } = options;
     if (publisher !== undefined && Buffer.byteLength(publisher) > limits.publisherNameBytesMax) {
       const most = limits.publisherNameBytesMax;
-      throw new CairnError('invalid_argument', `the name of a publisher has at most ${most} bytes`);
+      throw new CairnError('invalid_argument', `publisher name must be at most ${most} bytes`);
     }
     return this.#open(key, options, (known) => {
       if (id !== undefined && publisher !== undefined && known.tail.publisher !== publisher) throw takenOver(key);
@@ -84,7 +81,7 @@ export class StreamCatalog {
     });
   }
 
-  /** `claim` is not asked for a stream that begins. */
+  /** `claim` is called only for an existing stream. */
   #open(
     key: string,
     options: PublishOptions,
@@ -100,12 +97,12 @@ export class StreamCatalog {
         return known && claim(known);
       }
       const name = JSON.stringify(key);
-      if (options.id !== undefined) throw new CairnError('failed_precondition', `the stream ${name} is over`);
-      throw new CairnError('already_exists', `there is a stream ${name} that is over: delete it, or take another key`);
+      if (options.id !== undefined) throw new CairnError('failed_precondition', `stream ${name} has ended`);
+      throw new CairnError('already_exists', `stream ${name} exists and has ended: delete it or use another key`);
     });
   }
 
-  /** Undefined if the tail has changed. */
+  /** Returns undefined if the tail has changed. */
   async #claim(known: KnownTail, publisher: string | undefined): Promise<KnownTail | undefined> {
     const { kv, clock, nodeId } = this.#deps;
     const changedAt = Math.max(clock.now(), known.tail.changedAt);
@@ -116,8 +113,8 @@ export class StreamCatalog {
   }
 
   /**
-   * Ends the stream, if it is live. `not_found` when there is none. A publisher names the tail that he has left: `conflict` if somebody
-   * else has written to the stream since, or the key has another one.
+   * Ends the stream if it is live. Throws `not_found`. A publisher passes its last tail as `left`, and gets `conflict`
+   * if another client has written since or the key has been reused.
    */
   stop(key: string, left?: KnownTail): Promise<StreamRow> {
     const { kv, clock, nodeId, announce } = this.#deps;
@@ -144,7 +141,7 @@ export class StreamCatalog {
     });
   }
 
-  /** Its pieces go later. Returns the stream's id. `not_found` when there is none. */
+  /** Removes the stream and returns its id. Its pieces are deleted later. Throws `not_found`. */
   async remove(key: string): Promise<string> {
     const { kv, nodeId, retention, announce } = this.#deps;
     const { id, blob } = await untilCommitted(this.#deps, async () => {
@@ -175,7 +172,7 @@ export class StreamCatalog {
     return id;
   }
 
-  /** In order of their keys. */
+  /** Sorted by key. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<StreamRow[]> {
     const last = after === undefined ? undefined : streamKeys.stream(after);
     const { items } = await this.#deps.kv.range(prefixRange(streamKeys.streams()), { after: last, limit });
@@ -208,26 +205,26 @@ function emptyTail({ key, id, startedAt }: StreamRow, nodeId: string): StreamTai
 }
 
 export function noStream(key: string): CairnError {
-  return new CairnError('not_found', `there is no stream ${JSON.stringify(key)}`);
+  return new CairnError('not_found', `stream ${JSON.stringify(key)} not found`);
 }
 
 export function takenOver(key: string): CairnError {
-  return new CairnError('conflict', `the stream ${JSON.stringify(key)} was stopped, or is published by another now`);
+  return new CairnError('conflict', `stream ${JSON.stringify(key)} was stopped or taken over by another publisher`);
 }
 
 function checkStreamKey(key: string): void {
   const bytes = Buffer.byteLength(key);
   if (key === '' || /[\p{Cc}\p{Cs}]/u.test(key)) {
-    throw new CairnError('invalid_argument', 'the key of a stream is text without control characters');
+    throw new CairnError('invalid_argument', 'stream key must be non-empty text without control characters');
   }
   if (bytes <= limits.streamKeyBytesMax) return;
   throw new CairnError(
     'invalid_argument',
-    `the key of a stream has at most ${limits.streamKeyBytesMax} bytes, not ${bytes}`,
+    `stream key must be at most ${limits.streamKeyBytesMax} bytes, got ${bytes}`,
   );
 }
 
 function checkContentType(contentType: string): void {
   if (/^[\x20-\x7e]{0,255}$/.test(contentType)) return;
-  throw new CairnError('invalid_argument', 'a content type has at most 255 printable ASCII characters');
+  throw new CairnError('invalid_argument', 'content type must be at most 255 printable ASCII characters');
 }

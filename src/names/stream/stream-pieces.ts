@@ -1,5 +1,5 @@
-// Finds the pieces of streams and reads their bytes. Readers who wait for the end of a stream all want the same: it is read once for
-// all of them, from the nearest copy.
+// Locates and reads the pieces of streams. Readers that follow the end of a stream all want the same piece, so their
+// reads are coalesced into one, from the nearest replica.
 
 import type { BlobHandle, BlobStore } from '../../base/blob-store.js';
 import { concatBytes } from '../../base/bytes.js';
@@ -9,7 +9,7 @@ import { limits } from '../../base/limits.js';
 import { nextKey, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { RecentPieces } from './recent-pieces.js';
-import { marksBehind } from './stream-record.js';
+import { marksAfter } from './stream-record.js';
 import { decodePiece, type StreamPiece, streamKeys } from './stream-rows.js';
 
 export interface StreamPiecesDeps {
@@ -20,19 +20,19 @@ export interface StreamPiecesDeps {
 export class StreamPieces {
   readonly #deps: StreamPiecesDeps;
   readonly #recent = new RecentPieces();
-  /** What is being read for all, by stream and offset. */
+  /** In-flight shared reads, by stream and offset. */
   readonly #loading = new Map<string, Promise<StreamPiece>>();
 
   constructor(deps: StreamPiecesDeps) {
     this.#deps = deps;
   }
 
-  /** Tells what has just been stored, so that nobody has to read it. */
+  /** Caches a piece that was just written, so that readers do not have to fetch it. */
   remember(id: string, piece: StreamPiece, bytes: Uint8Array): void {
     this.#recent.add(id, piece, bytes);
   }
 
-  /** The piece at an offset of a stream that is known to have `end` bytes, or the part of it that is left from there on. */
+  /** Finds the piece at `offset` in a stream of at least `end` bytes. The result may be trimmed to start there. */
   async find(id: string, offset: number, end: number): Promise<StreamPiece> {
     const recent = this.#recent.find(id, offset);
     if (recent !== undefined) return recent;
@@ -45,7 +45,7 @@ export class StreamPieces {
     return piece;
   }
 
-  /** The piece at an offset as the metadata has it; `mayLag`: or had it a moment ago. */
+  /** Looks up the piece at `offset` in the metadata. With `mayLag`, tries a stale read first. */
   async stored(id: string, offset: number, mayLag = false): Promise<StreamPiece> {
     const { end } = prefixRange(streamKeys.pieces(id));
     const range = { start: streamKeys.piece(id, offset + 1), end };
@@ -54,17 +54,17 @@ export class StreamPieces {
       const piece = item && decodePiece(item.key, item.value);
       if (piece !== undefined && piece.start <= offset) return piece;
     }
-    throw new CairnError('corrupt', `a stream has no bytes at ${offset}`);
+    throw new CairnError('corrupt', `the stream has no piece at offset ${offset}`);
   }
 
-  /** Those that lie between the ends of two pieces. At most as many as are joined. */
+  /** Lists the pieces between two piece boundaries. Reads one page, which is enough for a merge. */
   async between(id: string, start: number, end: number): Promise<StreamPiece[]> {
     const range = { start: streamKeys.piece(id, start + 1), end: nextKey(streamKeys.piece(id, end)) };
     const { items } = await this.#deps.kv.range(range);
     return items.map(({ key, value }) => decodePiece(key, value));
   }
 
-  /** The bytes, if they are in memory. They must not be changed. */
+  /** Returns the bytes if they are cached. The caller must not modify them. */
   recentBytes(id: string, start: number, end: number): Uint8Array | undefined {
     return this.#recent.read(id, start, end);
   }
@@ -74,7 +74,7 @@ export class StreamPieces {
     try {
       const stored = await this.stored(id, offset, true);
       const bytes = await source.read(stored, offset, stored.end);
-      const piece = { ...stored, start: offset, marks: marksBehind(stored.marks, offset - stored.start) };
+      const piece = { ...stored, start: offset, marks: marksAfter(stored.marks, offset - stored.start) };
       this.#recent.add(id, piece, bytes);
       return piece;
     } finally {
@@ -83,7 +83,7 @@ export class StreamPieces {
   }
 }
 
-/** Reads the pieces of one stream, and keeps the blob open that it read last. */
+/** Reads the pieces of one stream, keeping the most recently used blob open. */
 export class PieceSource {
   #opened: { readonly hash: BlobHash; readonly handle: BlobHandle } | undefined;
 
@@ -93,7 +93,7 @@ export class PieceSource {
     private readonly id: string,
   ) {}
 
-  /** The bytes from `start` to `end`, all of them in the piece. They must not be changed. */
+  /** Reads [`start`, `end`), which must be within the piece. The caller must not modify the bytes. */
   async read(piece: StreamPiece, start: number, end: number): Promise<Uint8Array> {
     const recent = this.pieces.recentBytes(this.id, start, end);
     if (recent !== undefined) return recent;
@@ -125,9 +125,10 @@ export class PieceSource {
         this.#opened = { hash: blob, handle };
         break;
       }
-      // Since the piece was found, it may have become a part of a larger one.
+      // The piece may have been merged into a larger one since it was looked up.
       const now = await this.pieces.stored(this.id, offset);
-      if (hashesEqual(now.blob, blob)) throw new CairnError('corrupt', `${formatHash(blob)}, of a stream, is missing`);
+      if (hashesEqual(now.blob, blob))
+        throw new CairnError('corrupt', `blob ${formatHash(blob)} of a stream is missing`);
       ({ blob, blobStart } = now);
     }
     return { handle: this.#opened!.handle, blobStart };

@@ -1,16 +1,15 @@
-// Reads a stream from some place on: first what is there, then what comes. A reader holds what it was given last, and nothing more,
-// however slow it is.
+// Reads a stream from an offset, and then follows new appends. However slow a reader is, it buffers only its last read.
 
 import { refuseWhenCanceled } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import { CairnError, errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { PieceSource, type StreamPieces } from './stream-pieces.js';
-import { marksBehind, type RecordMark, type StreamRecord } from './stream-record.js';
+import { marksAfter, type RecordMark, type StreamRecord } from './stream-record.js';
 import type { StreamPiece, StreamRow } from './stream-rows.js';
 import type { StreamTails } from './stream-tails.js';
 
-/** A record, or the rest of one that a reader began inside of. */
+/** A record, or its remainder if the reader started inside it. */
 export interface PlacedRecord extends StreamRecord {
   readonly offset: number;
 }
@@ -19,50 +18,50 @@ export interface StreamReaderDeps {
   readonly pieces: StreamPieces;
   readonly tails: StreamTails;
   readonly store: Pick<BlobStore, 'open'>;
-  /** The stream's own row as it is now; undefined when the key has another stream, or none. */
+  /** Reads the stream's current row. Returns undefined if the stream was removed or its key reused. */
   rowOf(stream: Pick<StreamRow, 'key' | 'id'>): Promise<StreamRow | undefined>;
-  /** Aborts with a `CairnError` when this server stops: others go on where this one ends. */
+  /** Aborts with a `CairnError` when this server stops, so that the client resumes on another. */
   readonly leaving: AbortSignal;
 }
 
-export interface StreamPlace extends Pick<StreamRow, 'key' | 'id'> {
+export interface StreamRead extends Pick<StreamRow, 'key' | 'id'> {
   readonly start: number;
-  /** Ends there, or at the end of the stream if that comes first. */
+  /** Reading stops here or at the end of the stream, whichever comes first. */
   readonly end?: number | undefined;
   readonly signal: AbortSignal;
 }
 
 export class StreamReader {
   readonly #deps: StreamReaderDeps;
-  readonly #place: StreamPlace;
+  readonly #range: StreamRead;
   readonly #source: PieceSource;
   #at: number;
   #piece: StreamPiece | undefined;
 
-  constructor(deps: StreamReaderDeps, place: StreamPlace) {
+  constructor(deps: StreamReaderDeps, range: StreamRead) {
     this.#deps = deps;
-    this.#place = place;
-    this.#at = place.start;
-    this.#source = new PieceSource(deps.pieces, deps.store, place.id);
+    this.#range = range;
+    this.#at = range.start;
+    this.#source = new PieceSource(deps.pieces, deps.store, range.id);
   }
 
-  /** The next bytes, as soon as there are any; undefined at the end. `not_found` when the stream has been removed. */
+  /** Waits for the next bytes. Returns undefined at the end, and throws `not_found` if the stream was removed. */
   async bytes(): Promise<Uint8Array | undefined> {
     const piece = await this.#ahead();
     if (piece === undefined) return undefined;
-    const { end = piece.end } = this.#place;
+    const { end = piece.end } = this.#range;
     return this.#read(piece, Math.min(limits.followedBytesMax, piece.end - this.#at, end - this.#at));
   }
 
-  /** The next records, at least one; undefined at the end. */
+  /** Waits for at least one record. Returns undefined at the end. */
   async records(): Promise<readonly PlacedRecord[] | undefined> {
     const piece = await this.#ahead();
     if (piece === undefined) return undefined;
-    const { end = piece.end } = this.#place;
+    const { end = piece.end } = this.#range;
     const most = Math.min(limits.followedBytesMax, end - this.#at);
     const marks: RecordMark[] = [];
     let length = 0;
-    for (const mark of marksBehind(piece.marks, this.#at - piece.start)) {
+    for (const mark of marksAfter(piece.marks, this.#at - piece.start)) {
       if (marks.length > 0 && length + mark.length > most) break;
       marks.push(mark);
       length += mark.length;
@@ -82,51 +81,51 @@ export class StreamReader {
   }
 
   async #read(piece: StreamPiece, length: number): Promise<Uint8Array> {
-    const bytes = await this.#whileItIsThere(this.#source.read(piece, this.#at, this.#at + length));
+    const bytes = await this.#unlessRemoved(this.#source.read(piece, this.#at, this.#at + length));
     this.#at += length;
     return bytes;
   }
 
-  /** What a stream lacks that has been removed is not damaged. */
-  async #whileItIsThere<T>(reading: Promise<T>): Promise<T> {
+  /** Reports missing data as `not_found` rather than `corrupt` if the stream was removed. */
+  async #unlessRemoved<T>(reading: Promise<T>): Promise<T> {
     try {
       return await reading;
     } catch (error) {
-      if (errorCode(error) === 'corrupt' && (await this.#deps.rowOf(this.#place)) === undefined) throw removed();
+      if (errorCode(error) === 'corrupt' && (await this.#deps.rowOf(this.#range)) === undefined) throw removed();
       throw error;
     }
   }
 
-  /** The piece that has the next byte. */
+  /** Returns the piece that contains the next byte. */
   async #ahead(): Promise<StreamPiece | undefined> {
     this.#refuseWhenOver();
-    if (this.#piece !== undefined && this.#at < this.#piece.end && this.#at !== this.#place.end) return this.#piece;
+    if (this.#piece !== undefined && this.#at < this.#piece.end && this.#at !== this.#range.end) return this.#piece;
     const end = await this.#extent();
-    const found = end === undefined ? undefined : this.#deps.pieces.find(this.#place.id, this.#at, end);
-    this.#piece = found && (await this.#whileItIsThere(found));
+    const found = end === undefined ? undefined : this.#deps.pieces.find(this.#range.id, this.#at, end);
+    this.#piece = found && (await this.#unlessRemoved(found));
     return this.#piece;
   }
 
-  /** How far the stream is, once that is beyond this reader; undefined at its end. */
+  /** Waits until the stream extends past the read position, and returns its size. Undefined at the end. */
   async #extent(): Promise<number | undefined> {
     const { tails, rowOf } = this.#deps;
-    const { id } = this.#place;
-    if (this.#at === this.#place.end) return undefined;
+    const { id } = this.#range;
+    if (this.#at === this.#range.end) return undefined;
     for (;;) {
       this.#refuseWhenOver();
       const known = tails.find(id);
       if (known?.tail.state !== 'removed' && known !== undefined && known.tail.end > this.#at) return known.tail.end;
       if (known?.tail.state !== 'live') {
-        const row = await rowOf(this.#place);
+        const row = await rowOf(this.#range);
         if (row === undefined) throw removed();
         if (row.over !== undefined) return row.over.size > this.#at ? row.over.size : undefined;
       }
-      await tails.changed(id, known, this.#place.signal);
+      await tails.changed(id, known, this.#range.signal);
     }
   }
 
   #refuseWhenOver(): void {
-    refuseWhenCanceled(this.#place.signal);
+    refuseWhenCanceled(this.#range.signal);
     this.#deps.leaving.throwIfAborted();
   }
 }

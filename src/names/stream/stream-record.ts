@@ -1,12 +1,12 @@
-// Records, and what is known of them without their bytes.
+// Stream records, and their descriptions without the payload.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 export interface StreamRecord {
-  /** What readers need before anything else, such as the header of a video. */
+  /** Marks data that a reader needs before any other, such as a video header. */
   readonly isMetadata: boolean;
-  /** Whatever the publisher says, a whole number; usually milliseconds. */
+  /** An integer chosen by the publisher, usually milliseconds. */
   readonly timestamp: number;
   readonly bytes: Uint8Array;
 }
@@ -23,8 +23,8 @@ export function totalLength(records: readonly RecordMark[]): number {
   return records.reduce((sum, { length }) => sum + length, 0);
 }
 
-/** The marks of what lies behind so many bytes: of a record that begins before them, the rest. */
-export function marksBehind(marks: readonly RecordMark[], bytes: number): readonly RecordMark[] {
+/** Drops the first `bytes` bytes of the records, shortening the one that straddles that offset. */
+export function marksAfter(marks: readonly RecordMark[], bytes: number): readonly RecordMark[] {
   let skipped = 0;
   for (const [at, mark] of marks.entries()) {
     if (skipped + mark.length <= bytes) {
@@ -37,13 +37,13 @@ export function marksBehind(marks: readonly RecordMark[], bytes: number): readon
   return [];
 }
 
-/** `invalid_argument` or `too_large` for a record that no stream takes. */
+/** Throws `invalid_argument` or `too_large` for an invalid record. */
 export function checkRecord({ timestamp, bytes: { length } }: StreamRecord): void {
-  if (length === 0) throw new CairnError('invalid_argument', 'a record has at least one byte');
+  if (length === 0) throw new CairnError('invalid_argument', 'a record must not be empty');
   if (length > limits.streamRecordBytesMax) {
-    throw new CairnError('too_large', `a record has at most ${limits.streamRecordBytesMax} bytes, not ${length}`);
+    throw new CairnError('too_large', `a record must be at most ${limits.streamRecordBytesMax} bytes, got ${length}`);
   }
-  // Half of what a number holds exactly, so that differences are exact, too.
+  // Half the safe integer range, so that differences between timestamps are exact too.
   if (Number.isInteger(timestamp) && Math.abs(timestamp) < 2 ** 52) return;
-  throw new CairnError('invalid_argument', `the time of a record is a whole number below 2^52, not ${timestamp}`);
+  throw new CairnError('invalid_argument', `a record's timestamp must be an integer below 2^52, got ${timestamp}`);
 }

@@ -1,4 +1,4 @@
-// What streams need: the pieces of those that are live, and the blobs of those that are over.
+// GC roots of streams: the pieces of live streams, and the merged blobs of settled ones.
 
 import type { RootKind } from '../../store/gc/root.js';
 import { decodePiece, decodeStream, streamKeys } from './stream-rows.js';
@@ -6,7 +6,7 @@ import { decodePiece, decodeStream, streamKeys } from './stream-rows.js';
 const streamsPrefix = Buffer.from(streamKeys.streams()).toString();
 const piecesPrefix = Buffer.from(streamKeys.allPieces()).toString();
 
-/** The last hex digits of a piece's key that differ within a group: it has the pieces of 16 MiB. */
+/** Dropping this many trailing hex digits from a piece's key groups the pieces by 16 MiB of the stream. */
 const groupDigits = 6;
 
 export function streamRoots(): RootKind[] {
@@ -35,7 +35,7 @@ export function streamRoots(): RootKind[] {
       const { blob, blobStart, start } = decodePiece(key, value);
       return {
         async mark(marks) {
-          // Pieces behind the first of a blob need not name it again.
+          // Only the first piece of a blob has to mark it.
           if (blobStart === start) marks.add(blob);
           return true;
         },

@@ -1,5 +1,5 @@
-// The rows of streams in the metadata (docs/FORMATS.md, "Streams in the metadata"). A stream's own row changes when it begins, when it
-// is over, and when its blob has been made. Until then it has a tail, which changes with each piece that is added.
+// The metadata rows of streams (docs/reference/formats.md, "Streams in the metadata"). A stream's row changes when it
+// starts, ends and is settled. Until it is settled it also has a tail row, which changes with every append.
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
@@ -9,44 +9,44 @@ import { type RecordMark, totalLength } from './stream-record.js';
 
 export interface StreamRow {
   readonly key: string;
-  /** Another one for each stream, also under the same key. */
+  /** Unique per stream, even if a key is reused. */
   readonly id: string;
   readonly contentType: string;
   /** Milliseconds since the Unix epoch, like all times here. */
   readonly startedAt: number;
   /** Undefined while it is live. */
   readonly over?: { readonly at: number; readonly size: number } | undefined;
-  /** All of the stream, once it has been made. */
+  /** The blob with the whole stream, once it is settled. */
   readonly blob?: BlobHash | undefined;
 }
 
 export interface StreamTail {
   readonly key: string;
   readonly id: string;
-  /** `removed`: there is no row of the stream any more, and its pieces are going. */
+  /** `removed`: the stream's row is deleted, and its pieces are being deleted. */
   readonly state: 'live' | 'over' | 'removed';
-  /** How many bytes the stream has. */
+  /** The stream's size in bytes. */
   readonly end: number;
-  /** The node that has written the tail. */
+  /** The node that last wrote the tail. */
   readonly nodeId: string;
-  /** What the publisher calls itself who has written to the stream last; undefined if it has no name. */
+  /** The self-chosen name of the last publisher, if it gave one. */
   readonly publisher?: string | undefined;
   readonly changedAt: number;
-  /** Bits a second at that time, on average. */
+  /** Average bits per second as of `changedAt`. */
   readonly bitRate: number;
-  /** Where the latest metadata lies. */
+  /** The byte range of the latest metadata record. */
   readonly metadata?: { readonly start: number; readonly end: number } | undefined;
   readonly runs: readonly Run[];
 }
 
-/** Records that were stored together, or were joined later. */
+/** Consecutive records that were stored together or merged later. */
 export interface StreamPiece {
   readonly start: number;
   readonly end: number;
   readonly marks: readonly RecordMark[];
-  /** Has the bytes of the piece, perhaps behind others. */
+  /** Contains the piece's bytes, possibly after those of earlier pieces. */
   readonly blob: BlobHash;
-  /** Where in the stream the first byte of the blob lies. */
+  /** The stream offset of the blob's first byte. */
   readonly blobStart: number;
 }
 
@@ -59,7 +59,7 @@ export const streamKeys = {
   tail: (id: string) => textKey(`stream/tail/${id}`),
   allPieces: () => textKey('stream/piece/'),
   pieces: (id: string) => textKey(`stream/piece/${id}/`),
-  /** `end` is where the piece ends, so that the first key behind an offset is that of the piece which has it. */
+  /** Keyed by end offset, so that the first key after an offset belongs to the piece that contains it. */
   piece: (id: string, end: number) => textKey(`stream/piece/${id}/${hex16(end)}`),
 };
 
@@ -86,9 +86,9 @@ export function decodeTail(value: Uint8Array): StreamTail {
 
 interface PieceJson {
   readonly blob: string;
-  /** Bytes of the blob that lie before the piece; absent where there are none. */
+  /** The piece's offset in the blob; absent if 0. */
   readonly skip?: number;
-  /** Of each record its length, and how much later it is than the one before it. */
+  /** Two numbers per record: its length, and its timestamp as a delta from the previous record. */
   readonly records: readonly number[];
   /** Indexes of records that are metadata. */
   readonly metadata?: readonly number[];

@@ -1,16 +1,16 @@
-// How far all streams are that are live, or were until a moment ago, as this node knows it. Readers wait here for more.
+// This node's view of the tails of all unsettled streams. Readers wait here for appends.
 
 import type { FollowedRows } from '../../meta/followed-rows.js';
 import type { Compare } from '../../meta/kv.js';
 import { decodeTail, type StreamTail, streamKeys } from './stream-rows.js';
 
-/** A tail as it was at a revision of the metadata. */
+/** A tail and the metadata revision at which it was written. */
 export interface KnownTail {
   readonly tail: StreamTail;
   readonly revision: number;
 }
 
-/** Holds if nobody has written the tail since. */
+/** The compare-and-swap condition on the tail. */
 export function tailUnchanged({ tail, revision }: KnownTail): Compare {
   return { key: streamKeys.tail(tail.id), target: 'revision', is: '=', value: revision };
 }
@@ -24,10 +24,10 @@ export class StreamTails {
   readonly #rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>;
   readonly #leaving: AbortSignal;
   readonly #stopFollowing: () => void;
-  /** Those that somebody waits for. */
+  /** The tails that have waiters, by stream id. */
   readonly #followed = new Map<string, Followed>();
 
-  /** `rows` are those under `streamKeys.tailsPrefix`. Nobody waits any more once `leaving` aborts. */
+  /** `rows` follows `streamKeys.tailsPrefix`. All waits end when `leaving` aborts. */
   constructor(rows: Pick<FollowedRows, 'get' | 'under' | 'onChange'>, leaving: AbortSignal) {
     this.#rows = rows;
     this.#leaving = leaving;
@@ -37,7 +37,7 @@ export class StreamTails {
     this.#stopFollowing = rows.onChange((changed) => this.#wake(changed));
   }
 
-  /** Undefined where the stream's blob has been made, where there is no such stream, or where this node does not know of it yet. */
+  /** Returns undefined if the stream is settled, does not exist, or is not yet known to this node. */
   find(id: string): KnownTail | undefined {
     const followed = this.#followed.get(id);
     return followed === undefined ? this.#read(id) : followed.known;
@@ -47,7 +47,7 @@ export class StreamTails {
     for (const { value } of this.#rows.under(streamKeys.tailsPrefix)) yield decodeTail(value);
   }
 
-  /** Resolves when the tail is another than the one that `find` has returned, or when waiting is over. */
+  /** Resolves when the tail differs from `seen`, the signal aborts, or the server stops. */
   async changed(id: string, seen: KnownTail | undefined, signal: AbortSignal): Promise<void> {
     const followed = this.#followed.get(id) ?? { known: this.#read(id), waiting: new Set() };
     if (followed.known?.revision !== seen?.revision || signal.aborted || this.#leaving.aborted) return;
@@ -73,7 +73,7 @@ export class StreamTails {
     return row && { tail: decodeTail(row.value), revision: row.revision };
   }
 
-  /** Thousands may wait for streams that are idle: these cost nothing when another one moves. */
+  /** Visits only the changed tails, so that waiters on idle streams cost nothing. */
   #wake(changed?: readonly string[]): void {
     const ids = changed?.map((key) => key.slice(streamKeys.tailsPrefix.length)) ?? [...this.#followed.keys()];
     for (const id of ids) {

@@ -1,5 +1,6 @@
-// One publisher of a stream. What it sends while a piece is being stored becomes the next piece, which is stored while the stream gets
-// the one before. It ends when somebody else writes to the stream or stops it, and adds nothing after that.
+// Writes the records of one publisher, with group commit and pipelining: records that arrive during a write form the
+// next piece, which is stored while the previous one is committed. Once another client writes to the stream or stops
+// it, the writer fails and appends nothing more.
 
 import { limits } from '../../base/limits.js';
 import { type AppendDeps, type StoredRecords, storeRecords } from './append-records.js';
@@ -9,7 +10,7 @@ import type { StreamTail } from './stream-rows.js';
 import type { KnownTail } from './stream-tails.js';
 
 export interface StreamWriterDeps extends AppendDeps {
-  /** Aborts with a `CairnError` when this server stops: the publisher goes on at another. */
+  /** Aborts with a `CairnError` when this server stops, so that the publisher resumes on another. */
   readonly leaving: AbortSignal;
 }
 
@@ -20,7 +21,7 @@ export class StreamWriter {
   #waitingBytes = 0;
   #isComplete = false;
   #failure: unknown;
-  /** Nothing more is going to be stored. */
+  /** No more records will be stored. */
   #isOver = false;
   #wake: (() => void)[] = [];
 
@@ -29,7 +30,7 @@ export class StreamWriter {
     this.#known = known;
   }
 
-  /** The tail as this publisher has left it. */
+  /** The tail after this publisher's last commit. */
   get left(): KnownTail {
     return this.#known;
   }
@@ -38,12 +39,14 @@ export class StreamWriter {
     return this.#known.tail.id;
   }
 
-  /** What lies before it is durable. */
+  /** All bytes before this offset are durable. */
   get end(): number {
     return this.#known.tail.end;
   }
 
-  /** Takes all that comes, as long as there is room. Never rejects: `ends` tells what was wrong, when it has stored what came before. */
+  /**
+   * Queues the records, with backpressure. Never rejects: `ends` throws any error after storing the earlier records.
+   */
   async takeAll(source: AsyncIterable<readonly StreamRecord[]>): Promise<void> {
     try {
       for await (const records of source) {
@@ -56,7 +59,7 @@ export class StreamWriter {
     }
   }
 
-  /** Takes nothing more. */
+  /** Marks the end of the input. */
   #end(failure: unknown): void {
     this.#failure ??= failure;
     this.#isComplete = true;
@@ -71,7 +74,7 @@ export class StreamWriter {
     await this.#until(() => this.#waitingBytes < limits.publishedBytesWaitingMax || this.#isOver);
   }
 
-  /** Stores what has been added, piece by piece, and yields the end of the stream after each. `conflict` when another has taken over. */
+  /** Commits the queued records, yielding the stream's size after each piece. Throws `conflict` after a takeover. */
   async *ends(): AsyncGenerator<number, void> {
     const { leaving } = this.#deps;
     const leave = () => this.#end(leaving.reason);
@@ -98,23 +101,23 @@ export class StreamWriter {
     }
   }
 
-  /** Has everybody go who waits for room or for records. Nothing more is stored. */
+  /** Stops storing, and wakes everything that waits for queue space or records. */
   close(): void {
     this.#isOver = true;
     this.#awaken();
   }
 
-  /** Undefined when there is nothing more. */
+  /** Resolves to undefined when no records remain. */
   #storeNext(tail: StreamTail, written?: Promise<unknown>): Promise<StoredRecords | undefined> {
     const store = async () => {
       await this.#until(() => this.#waiting.length > 0 || this.#isComplete || this.#isOver);
       const records = this.#isOver ? [] : this.#take();
       return records.length === 0 ? undefined : storeRecords(this.#deps, tail, records, written);
     };
-    const commitRoot = store();
-    // It is told when the records are waited for.
-    commitRoot.catch(() => {});
-    return commitRoot;
+    const storing = store();
+    // The error surfaces where the result is awaited. Until then, avoid an unhandled rejection.
+    storing.catch(() => {});
+    return storing;
   }
 
   #take(): StreamRecord[] {

@@ -1,21 +1,21 @@
-// The rows of named trees in the metadata (docs/FORMATS.md, "Named trees in the metadata"). A name's row
-// changes whenever a version is added or removed; each version has a row of its own, the newest first.
+// The metadata rows of named trees (docs/reference/formats.md, "Named trees in the metadata"). A name's row changes
+// whenever a version is added or removed. Each version also has its own row, and these sort newest first.
 
 import { type BlobHash, formatHash, parseHash } from '../../base/digest.js';
 import { decodeJsonRow, encodeJsonRow } from '../../meta/json-row.js';
 import { textKey } from '../../meta/keys.js';
 
-/** A tree that was given a name. */
+/** One version of a named tree. */
 export interface NamedTree {
   readonly name: string;
-  /** Counted from 1. As long as the name exists, no number is used twice. */
+  /** Starts at 1. Numbers are not reused while the name exists. */
   readonly version: number;
   readonly tree: BlobHash;
   /** Milliseconds since the Unix epoch; see `nextVersionTime`. */
   readonly storedAt: number;
-  /** The machine that the tree came from; empty when the client did not say. */
+  /** The host that uploaded the tree; empty if the client gave none. */
   readonly host: string;
-  /** Files, links and empty directories. */
+  /** The number of files, symlinks and empty directories. */
   readonly itemCount: number;
   /** Sum of the files' sizes. */
   readonly fileBytes: number;
@@ -23,7 +23,7 @@ export interface NamedTree {
 
 export interface TreeNameRow {
   readonly latest: NamedTree;
-  /** The highest number that a version has had; higher than that of `latest` when later versions were removed. */
+  /** The highest version number ever assigned. It exceeds `latest.version` if later versions were removed. */
   readonly last: number;
 }
 

@@ -1,5 +1,5 @@
-// The names of trees, each with its versions. Every change is one transaction, conditional on what
-// was read, and is tried again if another change came first. Parts that only removed versions needed are let go.
+// Named, versioned trees. Changes use optimistic concurrency: each is one transaction, conditional on the name's row,
+// and is retried on conflict. Removing a version releases its blobs to the collector.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
@@ -23,10 +23,9 @@ import {
   treeNameKeys,
 } from './tree-name-rows.js';
 import { checkHost, checkTreeName, parseTreeReference } from './tree-reference.js';
-import { treesNeed } from './tree-roots.js';
+import { treesReferrer } from './tree-roots.js';
 
 export interface TreeNamesDeps {
-  /** Has the trees. */
   readonly store: Pick<BlobStore, 'open'>;
   readonly retention: Retention;
   readonly kv: KvStore;
@@ -35,7 +34,7 @@ export interface TreeNamesDeps {
 }
 
 export interface NewNamedTree extends Omit<NamedTree, 'version' | 'storedAt'> {
-  /** The number that the newest version must have, or 0 if there must be no such name. `failed_precondition` otherwise. */
+  /** Throws `failed_precondition` unless this is the newest version's number. 0 requires that the name is new. */
   readonly expectedVersion?: number | undefined;
 }
 
@@ -54,15 +53,14 @@ export interface ListVersionsOptions {
 export interface PruneOptions {
   /** Only versions older than this one. */
   readonly before?: number | undefined;
-  /** When the next version will be stored, for which room is made: the rule goes by it, too. */
+  /** The time of an upcoming version. The rule counts it as if it existed, to free space in advance. */
   readonly next?: number | undefined;
-  /** Removes nothing. */
   readonly isQuestion?: boolean | undefined;
 }
 
 interface Removal {
   readonly success: readonly Operation[];
-  /** Of the versions that go. */
+  /** The trees of the removed versions. */
   readonly trees: readonly BlobHash[];
 }
 
@@ -70,13 +68,13 @@ export class TreeNames {
   constructor(private readonly deps: TreeNamesDeps) {}
 
   /**
-   * Stores the tree as the next version of the name, durably. If the newest version is this tree already, there is no new
-   * one, so that a client may repeat a call whose answer was lost. `look` must fail unless all blobs of the tree are present.
+   * Durably adds the tree as the name's next version. Adds none if the newest version is already this tree, so a client
+   * can safely retry. `checkBlobs` must throw unless all blobs of the tree are present.
    */
-  async set(added: NewNamedTree, look: () => Promise<void>): Promise<NamedTree> {
+  async set(added: NewNamedTree, checkBlobs: () => Promise<void>): Promise<NamedTree> {
     checkTreeName(added.name);
     checkHost(added.host);
-    return this.deps.retention.commitRoot(look, (writer) => this.#set(added, writer));
+    return this.deps.retention.commitRoot(checkBlobs, (writer) => this.#set(added, writer));
   }
 
   #set({ expectedVersion, ...added }: NewNamedTree, writer: RootWriter): Promise<NamedTree> {
@@ -102,7 +100,7 @@ export class TreeNames {
     });
   }
 
-  /** Finds a version by `docs`, `docs@3` or `docs@2026-01-05`. `not_found` without that name or version. */
+  /** Resolves `docs`, `docs@3` or `docs@2026-01-05`. Throws `not_found`. */
   async find(text: string): Promise<NamedTree> {
     const { name, version, before } = parseTreeReference(text);
     const { row } = await this.#read(name);
@@ -112,16 +110,16 @@ export class TreeNames {
       return decodeVersion(item.value);
     }
     if (before === undefined) return row.latest;
-    // Not the first one that is old enough: a version whose clock was far behind would hide all earlier ones.
+    // Scan all versions: stopping at the first match would let one backdated version hide all earlier ones.
     let found: NamedTree | undefined;
     for await (const each of this.#versions(name)) {
       if (each.storedAt < before && (found === undefined || each.storedAt > found.storedAt)) found = each;
     }
     if (found !== undefined) return found;
-    throw noVersion(name, `version as old as ${text.slice(name.length + 1)}`);
+    throw noVersion(name, `version on or before ${text.slice(name.length + 1)}`);
   }
 
-  /** The newest version of each name, in order of the names' bytes. */
+  /** Lists the newest version of each name, sorted by the bytes of the name. */
   async list({ after, limit }: ListNamesOptions): Promise<NamedTree[]> {
     const from = after === undefined ? undefined : treeNameKeys.name(after);
     const { items } = await this.deps.kv.range(prefixRange(treeNameKeys.names()), { after: from, limit });
@@ -132,7 +130,7 @@ export class TreeNames {
     return this.deps.kv.count(prefixRange(treeNameKeys.names()));
   }
 
-  /** The newest first. `not_found` without that name. */
+  /** Lists versions, newest first. Throws `not_found` if there is no such name. */
   async versions(name: string, { before, limit }: ListVersionsOptions): Promise<NamedTree[]> {
     checkTreeName(name);
     await this.#read(name);
@@ -145,11 +143,11 @@ export class TreeNames {
     return this.deps.kv.count(prefixRange(treeNameKeys.versions(name)));
   }
 
-  /** Removes a name with all its versions, or a single version given by its number. `not_found` when there is none. */
+  /** Removes a name with all its versions, or one version given by number. Throws `not_found`. */
   async remove(text: string): Promise<void> {
     const { name, version, before } = parseTreeReference(text);
     if (before !== undefined) {
-      throw new CairnError('invalid_argument', `say which version to remove by its number, as in "${name}@3"`);
+      throw new CairnError('invalid_argument', `specify the version to remove by number, as in "${name}@3"`);
     }
     await untilCommitted(this.deps, async () => {
       const { item, row } = await this.#read(name);
@@ -159,8 +157,8 @@ export class TreeNames {
   }
 
   /**
-   * Removes versions that the rule does not keep, the newest of them first, and returns them. If they are as many as
-   * `prunedPerTxnCountMax`, there may be more. Throws `not_found` if there is no such name.
+   * Removes and returns the versions that the rule does not keep, newest first. If the result has
+   * `prunedPerTxnCountMax` items, call again for more. Throws `not_found` if there is no such name.
    */
   async prune(name: string, rule: KeepRule, { before, next, isQuestion }: PruneOptions = {}): Promise<NamedTree[]> {
     checkTreeName(name);
@@ -172,7 +170,7 @@ export class TreeNames {
       const deletions = pruned.map(({ version }) => {
         return { kind: 'delete', range: { start: treeNameKeys.version(name, version) } } as const;
       });
-      // The name's row stays as it is, but others must notice that the versions have changed.
+      // Rewrite the unchanged row to advance its revision, so that concurrent changes conflict.
       const again = { kind: 'put', key: item.key, value: item.value } as const;
       const trees = pruned.map(({ tree }) => tree);
       return (await this.#commit(name, item, [again, ...deletions], trees)) ? pruned : undefined;
@@ -181,8 +179,7 @@ export class TreeNames {
 
   async #allOf({ latest: { name }, last }: TreeNameRow): Promise<Removal> {
     const { kv } = this.deps;
-    // If there are more versions than one transaction may delete, the
-    // oldest go first: an interruption then leaves a shorter list.
+    // If one transaction cannot delete all versions, start with the oldest, so that an interruption keeps the newest.
     let from = 1;
     for (; last - from >= limits.kvDeletedCountMax; from += limits.kvDeletedCountMax) {
       const range = rangeOfVersions(name, from, from + limits.kvDeletedCountMax - 1);
@@ -234,10 +231,9 @@ export class TreeNames {
 
   #release(trees: readonly BlobHash[]): void {
     const { store, retention } = this.deps;
-    if (trees.length > 0) retention.release(treesNeed(store, trees));
+    if (trees.length > 0) retention.release(treesReferrer(store, trees));
   }
 
-  /** The trees of the versions in a range. */
   async #treesIn(range: KeyRange): Promise<BlobHash[]> {
     const trees: BlobHash[] = [];
     for await (const { tree } of this.#versionsIn(range)) trees.push(tree);
@@ -246,7 +242,7 @@ export class TreeNames {
 
   async #read(name: string): Promise<{ readonly item: KeyValue; readonly row: TreeNameRow }> {
     const item = await this.deps.kv.get(treeNameKeys.name(name));
-    if (item === undefined) throw new CairnError('not_found', `there is no tree named ${JSON.stringify(name)}`);
+    if (item === undefined) throw new CairnError('not_found', `tree ${JSON.stringify(name)} not found`);
     return { item, row: decodeTreeName(item.value) };
   }
 
@@ -265,13 +261,13 @@ export class TreeNames {
   }
 }
 
-/** Both ends included. */
+/** Both bounds are inclusive. */
 function rangeOfVersions(name: string, oldest: number, newest: number): KeyRange {
   return { start: treeNameKeys.version(name, newest), end: nextKey(treeNameKeys.version(name, oldest)) };
 }
 
 function otherVersion(name: string, expected: number, newest: number): CairnError {
-  const is = newest === 0 ? 'there is none' : `it is ${newest}`;
+  const is = newest === 0 ? 'the name does not exist' : `it is ${newest}`;
   return new CairnError(
     'failed_precondition',
     `the newest version of ${JSON.stringify(name)} is not ${expected}: ${is}`,
@@ -279,5 +275,5 @@ function otherVersion(name: string, expected: number, newest: number): CairnErro
 }
 
 function noVersion(name: string, what: string): CairnError {
-  return new CairnError('not_found', `the tree ${JSON.stringify(name)} has no ${what}`);
+  return new CairnError('not_found', `tree ${JSON.stringify(name)} has no ${what}`);
 }

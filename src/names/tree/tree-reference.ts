@@ -1,5 +1,5 @@
-// How people refer to named trees: `docs` is the newest version, `docs@3` is version 3, and `docs@2026-01-05` the one that was
-// newest when that day ended (UTC). A name is not a path, and never looks like a digest, so that either can stand for a tree.
+// Parses references to named trees: `docs` is the newest version, `docs@3` is version 3, and `docs@2026-01-05` is the
+// newest at the end of that day (UTC). A name never looks like a path or a digest, so one argument can accept either.
 
 import { formatTime, parseTime } from '../../base/clock.js';
 import { isHashText } from '../../base/digest.js';
@@ -10,13 +10,13 @@ export interface TreeReference {
   readonly name: string;
   /** Absent unless the reference gives a number. */
   readonly version?: number;
-  /** Only what was stored before this time; milliseconds since the Unix epoch. */
+  /** Selects the newest version stored before this time, in milliseconds since the Unix epoch. */
   readonly before?: number;
 }
 
 const dayMilliseconds = 24 * 3600 * 1000;
 
-/** `invalid_argument` for an invalid name, and for anything after `@` but a number or a day. */
+/** Throws `invalid_argument` for an invalid name, or if `@` is followed by neither a number nor a date. */
 export function parseTreeReference(text: string): TreeReference {
   const at = text.indexOf('@');
   const name = at < 0 ? text : text.slice(0, at);
@@ -25,10 +25,10 @@ export function parseTreeReference(text: string): TreeReference {
   const which = text.slice(at + 1);
   if (/^[1-9]\d{0,14}$/.test(which)) return { name, version: Number(which) };
   const start = /^\d{4}-\d\d-\d\d$/.test(which) ? parseTime(`${which}T00:00:00Z`) : Number.NaN;
-  // `parseTime` takes a day that the month does not have for one of the next month.
+  // `parseTime` rolls a date such as February 30 over into the next month, so check the round trip.
   if (!Number.isNaN(start) && formatTime(start).startsWith(which)) return { name, before: start + dayMilliseconds };
   throw refusal(
-    `${JSON.stringify(which)} is no version: say a number or a day, as in "${name}@3" or "${name}@2026-01-05"`,
+    `invalid version ${JSON.stringify(which)}: use a number or a date, as in "${name}@3" or "${name}@2026-01-05"`,
   );
 }
 
@@ -36,27 +36,29 @@ export function checkTreeName(name: string): void {
   checkName('tree', name);
 }
 
-/** `invalid_argument` unless such a thing can have this name. */
+/** Throws `invalid_argument` for an invalid name. */
 export function checkName(kind: 'tree' | 'pin', name: string): void {
-  const what = `the name of a ${kind}`;
-  if (name === '') throw refusal(`a ${kind} has a name`);
-  if (isHashText(name)) throw refusal(`${JSON.stringify(name)} looks like a digest, and cannot be ${what}`);
-  if (/[/@]/.test(name)) throw refusal(`${what} has no "/" and no "@", as ${JSON.stringify(name)} has`);
+  const what = `${kind} name`;
+  if (name === '') throw refusal(`${what} must not be empty`);
+  if (isHashText(name)) throw refusal(`${JSON.stringify(name)} looks like a digest and cannot be a ${what}`);
+  if (/[/@]/.test(name)) throw refusal(`${what} must not contain "/" or "@", got ${JSON.stringify(name)}`);
   refuseUnprintable(name, what, limits.namedTreeNameBytesMax);
 }
 
-/** `invalid_argument` unless a machine can have this name. Empty is allowed, for clients that do not tell theirs. */
+/** Throws `invalid_argument` for an invalid host name. Clients may leave it empty. */
 export function checkHost(host: string): void {
-  refuseUnprintable(host, 'the name of a host', limits.namedTreeHostBytesMax);
+  refuseUnprintable(host, 'host name', limits.namedTreeHostBytesMax);
 }
 
-/** Refuses characters that a terminal or a header would not treat as text, or that a reader would not see. */
+/** Rejects characters that are invisible, or unsafe in a terminal or a header. */
 function refuseUnprintable(text: string, what: string, bytesMax: number): void {
   if (/[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u.test(text)) {
-    throw refusal(`${what} has no control characters, and no space at its ends, as ${JSON.stringify(text)} has`);
+    throw refusal(
+      `${what} must not contain control characters or start or end with whitespace, got ${JSON.stringify(text)}`,
+    );
   }
   const bytes = Buffer.byteLength(text);
-  if (bytes > bytesMax) throw refusal(`${what} has at most ${bytesMax} bytes, not ${bytes}`);
+  if (bytes > bytesMax) throw refusal(`${what} must be at most ${bytesMax} bytes, got ${bytes}`);
 }
 
 function refusal(message: string): CairnError {

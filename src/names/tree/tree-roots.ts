@@ -1,4 +1,4 @@
-// What named trees need: their nodes, and the contents of their files, of every version.
+// GC roots of named trees: each version references its nodes and file contents.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -24,9 +24,9 @@ export function treeRoots(store: Pick<BlobStore, 'open'>): RootKind {
       const { name, version, tree } = decodeVersion(value);
       const title = JSON.stringify(`${name}@${version}`);
       return {
-        mark: treeNeed(store, tree).mark,
+        mark: treeReferrer(store, tree).mark,
         async describe(blob) {
-          const path = await pathOf(inTurns(store), tree, blob);
+          const path = await pathOf(yieldingNodeSource(store), tree, blob);
           return path === undefined ? `the tree ${title}` : `${JSON.stringify(path)} of the tree ${title}`;
         },
       };
@@ -34,30 +34,30 @@ export function treeRoots(store: Pick<BlobStore, 'open'>): RootKind {
   };
 }
 
-/** What several trees need. */
-export function treesNeed(store: Pick<BlobStore, 'open'>, trees: readonly BlobHash[]): Referrer {
+export function treesReferrer(store: Pick<BlobStore, 'open'>, trees: readonly BlobHash[]): Referrer {
   return {
     async mark(marks) {
       let isWhole = true;
-      for (const tree of trees) isWhole = (await treeNeed(store, tree).mark(marks)) && isWhole;
+      for (const tree of trees) isWhole = (await treeReferrer(store, tree).mark(marks)) && isWhole;
       return isWhole;
     },
   };
 }
 
-/** What one tree needs. */
-export function treeNeed(store: Pick<BlobStore, 'open'>, tree: BlobHash): Referrer {
+export function treeReferrer(store: Pick<BlobStore, 'open'>, tree: BlobHash): Referrer {
   return {
     async mark(marks) {
       if (!marks.enter(tree)) return true;
       let isWhole = true;
       try {
-        for await (const { missingNodes, files } of treeBlobs(inTurns(store), tree, (node) => marks.enter(node))) {
+        for await (const { missingNodes, files } of treeBlobs(yieldingNodeSource(store), tree, (node) =>
+          marks.enter(node),
+        )) {
           for (const { hash, size } of files) marks.add(hash, size);
           if (missingNodes.length > 0) isWhole = false;
         }
       } catch (error) {
-        // The root is missing, or something is damaged.
+        // The root is missing, or a node is damaged.
         if (!['not_found', 'invalid_argument', 'corrupt'].includes(errorCode(error))) throw error;
         isWhole = false;
       }
@@ -66,8 +66,8 @@ export function treeNeed(store: Pick<BlobStore, 'open'>, tree: BlobHash): Referr
   };
 }
 
-/** Other work gets a turn before each node, since a node may have thousands of entries. */
-function inTurns(store: Pick<BlobStore, 'open'>): NodeSource {
+/** Yields to the event loop before each node, since a node may have thousands of entries. */
+function yieldingNodeSource(store: Pick<BlobStore, 'open'>): NodeSource {
   const read = nodesOf(store);
   return async (hash) => {
     await nextTurn();
@@ -75,14 +75,14 @@ function inTurns(store: Pick<BlobStore, 'open'>): NodeSource {
   };
 }
 
-/** The path of a file in the tree that has this content. */
+/** Finds the path of a file with this content. */
 async function pathOf(source: NodeSource, tree: BlobHash, blob: BlobHash): Promise<string | undefined> {
   try {
     for await (const item of (await TreeReader.open(source, tree)).items()) {
       if (item.kind === 'file' && hashesEqual(item.digest.hash, blob)) return item.path;
     }
   } catch {
-    // A damaged tree still needs its blobs; only the path remains unknown.
+    // The tree is damaged. It still references the blob; only the path is unknown.
   }
   return undefined;
 }

@@ -1,4 +1,4 @@
-// Deletions that come at once share transactions, and each has an answer of its own.
+// Concurrent deletions share transactions, but succeed or fail individually.
 
 import { expect, it, vi } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
@@ -25,7 +25,7 @@ import { seededRandom } from '../../support/random.js';
 
 const nothing = { files: 0, versions: 0, chunks: 0, bytes: 0 };
 
-/** Files that are counted in one row. */
+/** Creates files in one counter shard. */
 async function storeAlike({ deps }: ServedFiles, count: number): Promise<FileInfo[]> {
   const random = seededRandom(1);
   const bytes = (length: number) => (length === 1 ? new Uint8Array(1) : random.bytes(length));
@@ -38,12 +38,12 @@ async function storeAlike({ deps }: ServedFiles, count: number): Promise<FileInf
 
 const outcomeOf = (deletion: Promise<void>) => deletion.then(() => 'deleted', errorCode);
 
-/** All rows of files but their counts. */
+/** All file rows except the counters. */
 async function rowsLeft(kv: KvStore): Promise<number> {
   return (await kv.count(prefixRange(textKey('file/')))) - (await kv.count(prefixRange(fileKeys.counts())));
 }
 
-it('deletes many files in few transactions, and lets go of all their versions', () =>
+it('deletes many files in few transactions, and releases all their versions', () =>
   withFiles(async (served) => {
     const { files, deps } = served;
     const stored = await storeAlike(served, 100);
@@ -64,7 +64,7 @@ it('deletes many files in few transactions, and lets go of all their versions', 
     expect(versions.filter(({ manifest }) => !marked.has(hashHex(manifest)))).toEqual([]);
   }));
 
-it('refuses those that cannot be done, and no others', () =>
+it('rejects only the deletions that fail their checks', () =>
   withFiles(async (served) => {
     const { files } = served;
     const [a, b, c, d] = (await storeAlike(served, 4)).map(({ fileId }) => fileId) as [string, string, string, string];
@@ -85,7 +85,7 @@ it('refuses those that cannot be done, and no others', () =>
     expect(await files.info(c)).toMatchObject({ name: 'name 2' });
   }));
 
-it('deletes the others when one file has changed each time that it is to go', () =>
+it('deletes the other files when one conflicts on every attempt', () =>
   withFiles(async (served) => {
     const { kv, clock } = served.deps;
     const stored = await storeAlike(served, 6);
@@ -102,7 +102,7 @@ it('deletes the others when one file has changed each time that it is to go', ()
     expect(outcomes).toEqual(['deleted', 'deleted', 'deleted', 'conflict', 'deleted', 'deleted']);
   }));
 
-it('goes on with those that wait when a transaction has failed', () =>
+it('continues with the queued deletions after a failed transaction', () =>
   withFiles(async (served) => {
     const stored = await storeAlike(served, 3);
     vi.spyOn(served.deps.kv, 'txn').mockRejectedValueOnce(new CairnError('unavailable', 'no leader'));
@@ -112,7 +112,7 @@ it('goes on with those that wait when a transaction has failed', () =>
     expect(await served.files.counts()).toEqual(nothing);
   }));
 
-it('deletes no more versions at once than one delete may, and in the end all of them', () =>
+it('deletes all versions without exceeding the limit per transaction', () =>
   withFiles(async (served) => {
     const { files, deps } = served;
     const { kv } = deps;
@@ -131,7 +131,7 @@ it('deletes no more versions at once than one delete may, and in the end all of 
     }
   }));
 
-/** Gives a file of one version so many equal ones, which uploads would take long to do. */
+/** Duplicates a file's only version directly in the metadata, which is faster than uploading. */
 async function fill(kv: KvStore, fileId: string, versions: number): Promise<void> {
   const first = decodeFileRow((await kv.get(fileKeys.byId(fileId)))!.value);
   const [chunks, bytes] = [first.chunks * versions, first.bytes * versions];

@@ -1,4 +1,4 @@
-// Files over the metadata of another cluster: two nodes at once, nothing between them but etcd and the blobs.
+// Files on two nodes that share only etcd and the blob store.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -31,7 +31,7 @@ describeWith('files over etcd', 'etcd', etcdProgram, (program) => {
         await expect(two.info(stored[0]!.fileId)).rejects.toMatchObject({ code: 'not_found' });
         expect((await two.list()).total).toBe(names.length - 1);
 
-        // The open end of a session is on the node that took it: the other node goes on at the last whole chunk.
+        // The session's tail is staged on the first node, so the second resumes at the last complete chunk.
         const sessions = kvs.map(
           (kv) =>
             new UploadSessions({

@@ -1,4 +1,4 @@
-// Files from outside: what goes in comes out, under its name, in its version.
+// Black-box tests of the file service.
 
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
@@ -18,7 +18,7 @@ import { randomSplit, seededRandom } from '../../support/random.js';
 const text = (value: string) => new TextEncoder().encode(value);
 
 describe('files', () => {
-  itRandom('come out as they went in, whole and in ranges', 1, (random) =>
+  itRandom('round-trip, whole and in ranges', 1, (random) =>
     withFiles(async ({ files }) => {
       for (const size of [0, 1, 255, 256, 4096, 100_000, 3_000_000]) {
         const bytes = random.bytes(size);
@@ -36,7 +36,7 @@ describe('files', () => {
     }),
   );
 
-  it('let others have their turn while a large array goes in', async () => {
+  it('do not block the event loop while a large array is uploaded', async () => {
     let turn = 0;
     const turnsWithWork = new Set<number>();
     class Watched extends MemoryStore {
@@ -76,7 +76,7 @@ describe('files', () => {
       }
     }));
 
-  it('have versions, each to be read, listed and restored', () =>
+  it('have versions that can be read, listed and restored', () =>
     withFiles(async ({ files }) => {
       const first = await files.upload('name', text('one'), { contentType: 'text/plain' });
       const second = await files.upload('name', text('second'));
@@ -100,7 +100,7 @@ describe('files', () => {
       }
     }));
 
-  it('are gone when they are deleted, with all versions, though open ones can be read to the end', () =>
+  it('are deleted with all versions, but open ones can be read to the end', () =>
     withFiles(async ({ files }) => {
       const { fileId } = await files.upload('name', text('one'));
       await files.upload('name', text('second'));
@@ -162,7 +162,7 @@ describe('files', () => {
     }),
   );
 
-  it('are refused when they exist and must not, before a byte is read', () =>
+  it('are rejected before any byte is read if the name must be new and is taken', () =>
     withFiles(async ({ files }) => {
       const { fileId } = await files.upload('name', text('one'));
       let asked = false;
@@ -178,7 +178,7 @@ describe('files', () => {
       await files.upload('other', source(), { ifExists: 'fail' });
     }));
 
-  it('are refused when they have another size than announced, or are canceled', () =>
+  it('are rejected if the size differs from the declared one, or on cancellation', () =>
     withFiles(async ({ files, store }) => {
       for (const expectedSize of [2, 4]) {
         await expect(files.upload('name', text('one'), { expectedSize })).rejects.toMatchObject({
@@ -199,7 +199,7 @@ describe('files', () => {
       expect((await store.usage()).blobs).toBe(0);
     }));
 
-  it('get a version for each of many uploads at once, and numbers without gaps', () =>
+  it('get consecutive version numbers from concurrent uploads', () =>
     withFiles(async ({ files }) => {
       const uploads = Array.from({ length: 200 }, (_, i) => files.upload('same', text(`upload ${i}`)));
       const stored = await Promise.all(uploads);
@@ -216,7 +216,7 @@ describe('files', () => {
       expect(only.filter(({ status }) => status === 'fulfilled').length).toBe(1);
     }));
 
-  it('that are stored at once share transactions, and have answers of their own', () =>
+  it('share transactions when uploaded concurrently, with individual results', () =>
     withFiles(async ({ files, deps: { kv } }) => {
       const { fileId } = await files.upload('name 7', text('first'));
       const txn = kv.txn.bind(kv);
@@ -246,7 +246,7 @@ describe('files', () => {
       expect(await files.counts()).toMatchObject({ files: 300, versions: 600 });
     }));
 
-  it('that are stored at once fail together only if the metadata do', () =>
+  it('fail together in a batch only if the metadata store fails', () =>
     withFiles(async ({ files, deps: { kv } }) => {
       const uploadAll = () =>
         Promise.allSettled(Array.from({ length: 5 }, (_, i) => files.upload(`name ${i}`, text('x'))));
@@ -259,17 +259,17 @@ describe('files', () => {
       for (const outcome of await uploadAll()) expect(outcome).toMatchObject({ value: { version: 1 } });
     }));
 
-  it('do not wait for one whose deps have to be looked for', () =>
+  it('do not wait for an upload whose chunks must be checked', () =>
     withFiles(async ({ files, deps, store }) => {
-      let answer = () => {};
-      const isAnswered = new Promise<void>((resolve) => {
-        answer = resolve;
+      let result = () => {};
+      const isReleased = new Promise<void>((resolve) => {
+        result = resolve;
       });
       const stat = store.stat.bind(store);
       let looks = 0;
       store.stat = async (...asked) => {
         looks += 1;
-        await isAnswered;
+        await isReleased;
         return stat(...asked);
       };
       async function* content() {
@@ -279,17 +279,17 @@ describe('files', () => {
       const slow = files.upload('slow', content());
       await expect.poll(() => looks).toBe(1);
       expect(await files.upload('other', text('x'))).toMatchObject({ version: 1 });
-      answer();
+      result();
       expect(await slow).toMatchObject({ version: 1 });
     }));
 
-  it('that have to begin anew are not outrun for ever by others with the same name', () =>
+  it('are not starved on retry by other uploads to the same name', () =>
     withFiles(async ({ files, deps: { kv } }) => {
       const txn = kv.txn.bind(kv);
       let transactions = 0;
       kv.txn = async (asked) => {
         const isFirst = transactions++ === 0;
-        // On a slow disk, what is read beside a transaction is old.
+        // On a slow disk, a read that overlaps a transaction returns stale data.
         await new Promise((resolve) => setTimeout(resolve, 5));
         return isFirst ? { succeeded: false, revision: 1, results: [] } : txn(asked);
       };
@@ -307,7 +307,7 @@ describe('files', () => {
     { name: 'deleted', change: (files: FileService, fileId: string) => files.delete(fileId) },
     { name: 'pruned', change: (files: FileService, fileId: string) => files.prune(fileId, { last: 1 }) },
     { name: 'restored', change: (files: FileService, fileId: string) => files.restore(fileId, 1) },
-  ])('are $name while others add versions without a pause', ({ change }) =>
+  ])('are $name while other clients add versions continuously', ({ change }) =>
     withFiles(async ({ files, deps: { kv } }) => {
       const { fileId } = await files.upload('same', text('first'));
       await files.upload('same', text('second'));
@@ -328,7 +328,7 @@ describe('files', () => {
     }),
   );
 
-  it('are all counted when many come and go at once', () =>
+  it('are counted correctly under concurrent uploads and deletions', () =>
     withFiles(async ({ files }) => {
       const all = Array.from({ length: 60 }, (_, i) => i);
       const stored = await Promise.all(all.map((i) => files.upload(`name ${i}`, text('four'))));
@@ -337,13 +337,13 @@ describe('files', () => {
       expect(await files.counts()).toEqual({ files: 20, versions: 20, chunks: 20, bytes: 80 });
     }));
 
-  it('go once when two delete or prune them at the same moment', () =>
+  it('are removed once when deleted or pruned twice concurrently', () =>
     withFiles(async ({ files, deps }) => {
       const { kv } = deps;
-      const { fileId } = await files.upload('notes', seededRandom(1).bytes(50_000));
-      await files.upload('notes', text('short'));
+      const { fileId } = await files.upload('report', seededRandom(1).bytes(50_000));
+      await files.upload('report', text('short'));
       const get = kv.get.bind(kv);
-      /** `other` comes between the reads of the file and of the counts. */
+      /** Runs `other` between the read of the file and the read of the counters. */
       const beside = (other: () => Promise<unknown>) => {
         kv.get = async (key, options) => {
           if (!Buffer.from(key).includes('count')) return get(key, options);
@@ -359,7 +359,7 @@ describe('files', () => {
       expect(await files.counts()).toMatchObject({ files: 0, versions: 0, chunks: 0, bytes: 0 });
     }));
 
-  it('get a version for each of many uploads by several processes, too', () =>
+  it('get one version per upload from several processes', () =>
     withFiles(async ({ deps }) => {
       const uploads = Array.from({ length: 12 }, (_, i) => new FileService(deps).upload('same', text(`upload ${i}`)));
       const versions = (await Promise.all(uploads)).map(({ version }) => version);
@@ -373,7 +373,7 @@ describe('files', () => {
       expect(await processes[0]!.counts()).toMatchObject({ files: 41, versions: 12 + 80 });
     }));
 
-  it('are read in small pieces where memory is short, in larger ones elsewhere, and give memory back', async () => {
+  it('are read in pieces sized to the memory budget, which is returned afterwards', async () => {
     const bytes = seededRandom(1).bytes(4_000_000);
     const longest = async (budget: ByteBudget) =>
       withFiles(
@@ -395,7 +395,7 @@ describe('files', () => {
   });
 
   it.each([undefined, true as const])(
-    'are forgotten by readers that stop, who go on with the same bytes: recycled %s',
+    'drop the read-ahead of a stalled reader, which resumes with the same bytes: recycled %s',
     async (recycles) => {
       const bytes = seededRandom(1).bytes(4_000_000);
       const clock = new ManualClock();
@@ -421,7 +421,7 @@ describe('files', () => {
     },
   );
 
-  it('are corrupt, and never other bytes, when somebody deletes their chunks or manifests', () =>
+  it('fail with corrupt, never wrong bytes, if chunks or manifests are deleted', () =>
     withFiles(async ({ files, store }) => {
       const { fileId, chunks, manifest } = await files.upload('name', seededRandom(1).bytes(10_000));
       const { bytes } = await files.open(fileId);
@@ -433,7 +433,7 @@ describe('files', () => {
       await expect(files.chunks(fileId)).rejects.toMatchObject({ code: 'corrupt' });
     }));
 
-  it('are stored chunk by chunk as their bytes come where memory is short, with the same chunks', async () => {
+  it('are spilled to the store when memory is short, with the same chunks', async () => {
     const bytes = seededRandom(1).bytes(2_000_000);
     const chunking = { kind: 'fixed', chunkBytes: 700_000 } as const;
     const upload = (budget: ByteBudget) =>
@@ -450,7 +450,7 @@ describe('files', () => {
     expect(await upload(new ByteBudget(0))).toEqual(await upload(new ByteBudget(1 << 30)));
   });
 
-  it('stops reading when it is told to', () =>
+  it('stop reading on cancellation', () =>
     withFiles(async ({ files }) => {
       const { fileId } = await files.upload('name', seededRandom(1).bytes(100_000));
       const stop = new AbortController();
@@ -482,7 +482,7 @@ describe('files', () => {
     );
   });
 
-  it('have no version when the answer could not be put together', async () => {
+  it('have no version if building the response fails', async () => {
     class Unreadable extends MemoryStore {
       override async open(): Promise<never> {
         throw new CairnError('overloaded', 'too many open files');
@@ -490,7 +490,7 @@ describe('files', () => {
     }
     await withFiles(
       async ({ files }) => {
-        // Of so many chunks that their list has to be read.
+        // Enough chunks that listing them reads the manifest.
         const upload = files.upload('a', seededRandom(1).bytes(1_000_000));
         await expect(upload).rejects.toMatchObject({ code: 'overloaded' });
         expect(await files.findByName('a')).toBeUndefined();
@@ -499,7 +499,7 @@ describe('files', () => {
     );
   });
 
-  it('give all memory back when chunks cannot be stored', async () => {
+  it('release all memory when chunks cannot be stored', async () => {
     class Full extends MemoryStore {
       override async write(): Promise<never> {
         throw new CairnError('no_space', 'the disk is full');
@@ -516,7 +516,7 @@ describe('files', () => {
     );
   });
 
-  it('leave no version behind when whoever deletes them dies on the way', () =>
+  it('leave no version behind if the process crashes during the deletion', () =>
     withFiles(async ({ files, deps }) => {
       const { fileId } = await files.upload('a', text('one'));
       await files.upload('a', text('two'));

@@ -1,5 +1,5 @@
-// Ten thousand random operations on files, held against a Map that does the same, with restarts in between: every answer
-// must agree. Blobs and metadata lie on this machine's disk.
+// Model-based test: ten thousand random operations on files, with restarts, must give the same results as a Map. Blobs
+// and metadata are on the local disk.
 
 import { join } from 'node:path';
 import { describe, expect } from 'vitest';
@@ -42,7 +42,7 @@ const prefixes = ['', 'a', 'b', 'test', 'z', 'ä'];
 interface ModelFile {
   readonly fileId: string;
   readonly name: string;
-  /** The first version first. Those that were removed are undefined, and the last never is. */
+  /** Oldest first. Pruned versions are undefined; the last is never pruned. */
   readonly versions: (Uint8Array | undefined)[];
 }
 
@@ -54,11 +54,11 @@ interface ModelUpload {
   offset: number;
 }
 
-/** The process that is running, and what it should know. */
+/** The running service and its model. */
 class World {
   readonly files = new Map<string, ModelFile>();
   readonly uploads = new Map<string, ModelUpload>();
-  /** Ids that named files once. */
+  /** The ids of deleted files. */
   readonly deleted: string[] = [];
   service!: FileService;
   sessions!: UploadSessions;
@@ -112,7 +112,7 @@ class World {
     return Buffer.concat([before.subarray(0, at), this.random.bytes(10), before.subarray(at)]);
   }
 
-  /** What a new version of a name does to the model. */
+  /** Adds a version to the model. */
   added(fileId: string, name: string, bytes: Uint8Array, version: number): void {
     const file = this.byName(name);
     if (file === undefined) {
@@ -170,10 +170,10 @@ async function list(world: World): Promise<void> {
   const all = [...world.files.values()]
     .filter(({ name }) => name.startsWith(prefix))
     .sort((a, b) => Buffer.compare(Buffer.from(a.name), Buffer.from(b.name)));
-  const answer = await service.list({ prefix, page, pageSize });
-  expect(answer.total).toBe(all.length);
+  const result = await service.list({ prefix, page, pageSize });
+  expect(result.total).toBe(all.length);
   const want = all.slice((page - 1) * pageSize, page * pageSize);
-  expect(answer.items.map(({ name, version, size }) => [name, version, size])).toEqual(
+  expect(result.items.map(({ name, version, size }) => [name, version, size])).toEqual(
     want.map(({ name, versions }) => [name, versions.length, versions.at(-1)!.length]),
   );
 }
@@ -182,12 +182,12 @@ async function versions(world: World): Promise<void> {
   const file = world.someFile();
   if (file === undefined) return;
   const [page, pageSize] = [world.random.between(1, 3), world.random.between(1, 5)];
-  const answer = await world.service.versions(file.fileId, { page, pageSize });
+  const result = await world.service.versions(file.fileId, { page, pageSize });
   const sizes = versionsOf(file)
     .map(({ length }) => length)
     .reverse();
-  expect(answer.total).toBe(sizes.length);
-  expect(answer.items.map(({ size }) => size)).toEqual(sizes.slice((page - 1) * pageSize, page * pageSize));
+  expect(result.total).toBe(sizes.length);
+  expect(result.items.map(({ size }) => size)).toEqual(sizes.slice((page - 1) * pageSize, page * pageSize));
 }
 
 async function restore(world: World): Promise<void> {
@@ -226,8 +226,8 @@ async function missing(world: World): Promise<void> {
 
 async function counts(world: World): Promise<void> {
   const all = [...world.files.values()];
-  const answer = await world.service.counts();
-  expect(answer).toMatchObject({
+  const result = await world.service.counts();
+  expect(result).toMatchObject({
     files: all.length,
     versions: all.flatMap(versionsOf).length,
     bytes: all.flatMap(versionsOf).reduce((bytes, { length }) => bytes + length, 0),
@@ -283,7 +283,7 @@ async function restart(world: World): Promise<void> {
   await world.start();
 }
 
-/** How often each is done. */
+/** The relative frequency of each operation. */
 const operations: readonly (readonly [weight: number, operation: (world: World) => Promise<void>])[] = [
   [240, upload],
   [300, read],
@@ -302,7 +302,7 @@ const operations: readonly (readonly [weight: number, operation: (world: World) 
 ];
 
 describe('files', () => {
-  itRandom('do what a map of names to versions does', 1, (random) =>
+  itRandom('behave like a map from names to versions', 1, (random) =>
     withDirectory(async (directory) => {
       const world = new World(random, directory);
       const all = operations.flatMap(([weight, operation]) => Array<typeof operation>(weight).fill(operation));

@@ -1,4 +1,4 @@
-// Folders that are made of names, against the names themselves.
+// Compares folder listings with a brute-force scan of the names.
 
 import { describe, expect, it } from 'vitest';
 import { type FolderEntry, listFolder } from '../../../src/names/file/list-folder.js';
@@ -7,7 +7,7 @@ import { withFiles } from '../../support/file-service.js';
 const names = ['a', 'a/', 'a/b', 'a/b/c', 'a/b/d', 'a0', 'a//x', 'b/1/2/3', 'é/1', 'é1', '文/件'];
 const nameOf = (entry: FolderEntry) => ('folder' in entry ? entry.folder : entry.file.name);
 
-/** What lies right below a prefix, found by looking at every name. */
+/** The expected listing, computed from all names. */
 function expected(prefix: string): string[] {
   const found = names
     .filter((name) => name.startsWith(prefix))
@@ -19,7 +19,7 @@ function expected(prefix: string): string[] {
 }
 
 describe('listFolder', () => {
-  it('gives files and folders in order, page by page, whatever names people choose', () =>
+  it('lists files and folders in order, page by page, for arbitrary names', () =>
     withFiles(async ({ files, deps }) => {
       for (const name of names) await files.upload(name, Buffer.from(name));
       for (const prefix of ['', 'a', 'a/', 'a/b/', 'b/', 'b/1/2/', 'é', 'none/']) {
@@ -36,7 +36,7 @@ describe('listFolder', () => {
       }
     }));
 
-  it('passes over a folder, however much it holds', () =>
+  it('skips the contents of a subfolder, however large', () =>
     withFiles(async ({ files, deps }) => {
       for (let i = 0; i < 30; i++) await files.upload(`many/${i}`, new Uint8Array(0));
       await files.upload('next', new Uint8Array(0));
@@ -53,7 +53,7 @@ describe('listFolder', () => {
       expect(rowsRead).toBeLessThan(6);
     }));
 
-  it('refuses a place that lies elsewhere', () =>
+  it('rejects a cursor outside the prefix', () =>
     withFiles(async ({ deps }) => {
       const asked = listFolder(deps.kv, { prefix: 'a/', after: 'b', limit: 1 });
       await expect(asked).rejects.toMatchObject({ code: 'invalid_argument' });

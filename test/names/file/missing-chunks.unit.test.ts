@@ -8,7 +8,7 @@ import { digestBlob } from '../../../src/lib/blake3/hasher.js';
 import { refuseMissingChunks } from '../../../src/names/file/missing-chunks.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 
-/** Has blobs that can be read, and that nobody can rely on until they are stored again. */
+/** A store with under-replicated blobs: readable, but missing from `stat` until they are written again. */
 class ScarceStore extends ForwardingStore {
   readonly scarce = new Set<string>();
 
@@ -43,13 +43,13 @@ beforeEach(async () => {
   manifest = await builder.finish();
 });
 
-it('stores chunks and nodes again of which too few copies can be reached', async () => {
+it('rewrites chunks and nodes that have too few reachable replicas', async () => {
   for (const hash of [manifest.root, chunks[1]!.hash, chunks[2]!.hash]) store.scarce.add(hashHex(hash));
   await refuseMissingChunks(store, manifest);
   expect([...store.scarce]).toEqual([]);
 });
 
-it('names a chunk that is gone', async () => {
+it('reports a missing chunk', async () => {
   await store.delete([chunks[1]!.hash]);
   await expect(refuseMissingChunks(store, manifest)).rejects.toMatchObject({
     code: 'conflict',
@@ -57,7 +57,7 @@ it('names a chunk that is gone', async () => {
   });
 });
 
-it('has a chunk uploaded again of which only damaged bytes are left', async () => {
+it('requires a new upload if a chunk is damaged', async () => {
   const digest = chunks[1]!;
   store.scarce.add(hashHex(digest.hash));
   const open = store.open.bind(store);

@@ -7,7 +7,7 @@ import { ManifestBuilder } from '../../../src/format/chunk/manifest-builder.js';
 import { readFile } from '../../../src/names/file/read-file.js';
 import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 
-it('opens the next chunk while one is read, and leaves none open when its caller leaves', async () => {
+it('prefetches the next chunk, and closes all chunks when the caller stops early', async () => {
   const store = new MemoryStore();
   const builder = new ManifestBuilder(store);
   const names: string[] = [];

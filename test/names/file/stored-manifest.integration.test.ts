@@ -1,4 +1,4 @@
-// Files made of chunks that clients have stored by themselves: what becomes a version can be read.
+// Files built from chunks that a client stored itself. Every accepted manifest must be readable.
 
 import { createHash } from 'node:crypto';
 import { describe, expect, it, vi } from 'vitest';
@@ -27,7 +27,7 @@ async function store(blobs: Pick<BlobStore, 'write'>, ...texts: readonly string[
 }
 
 describe('a file of stored chunks', () => {
-  it('reads as one that was uploaded, and stays as it is when it comes again', () =>
+  it('reads like an uploaded file, and gets no new version when added again', () =>
     withFiles(async ({ files, store: blobs }) => {
       const root = await store(blobs, 'one, ', 'two');
       const added = await files.addStored('numbers', root, { contentType: 'text/plain' });
@@ -35,14 +35,14 @@ describe('a file of stored chunks', () => {
       expect(`${await bytesOf((await files.open(added.fileId)).bytes())}`).toBe('one, two');
       expect(await files.addStored('numbers', root)).toEqual(added);
       expect(await files.addStored('numbers', await store(blobs, 'three'))).toMatchObject({ version: 2 });
-      // An earlier content is a change, too.
+      // Returning to earlier content also creates a version.
       expect(await files.addStored('numbers', root)).toMatchObject({ version: 3 });
       await expect(files.addStored('numbers', root, { ifExists: 'fail' })).rejects.toMatchObject({
         code: 'already_exists',
       });
     }));
 
-  it('has each part of its manifest read once', async () => {
+  it('has each manifest node read once', async () => {
     const blobs = new MemoryStore();
     const root = await store(blobs, ...Array.from({ length: limits.manifestRowsCountMax + 1 }, (_, i) => `${i}`));
     const open = vi.spyOn(blobs, 'open');
@@ -51,7 +51,7 @@ describe('a file of stored chunks', () => {
     expect([parts.length, new Set(parts).size]).toEqual([2, 2]);
   });
 
-  it('is refused unless all of it is there, as it says', () =>
+  it('is rejected unless all blobs are present and match the manifest', () =>
     withFiles(async ({ files, store: blobs }) => {
       const refused = { code: 'failed_precondition' };
       const { digest, sha256 } = chunkOf(Buffer.from('here'));

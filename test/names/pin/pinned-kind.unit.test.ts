@@ -1,4 +1,4 @@
-// What a blob is taken for when it is pinned.
+// Detection of a pinned blob's kind.
 
 import { expect, it } from 'vitest';
 import { encodeBranch, encodeLeaf } from '../../../src/format/chunk/manifest-node.js';
@@ -27,6 +27,6 @@ it.each([
   expect(await pinnedKind(store, digest.hash)).toBe(kind);
 });
 
-it('knows nothing of what is not there', async () => {
+it('fails for a missing blob', async () => {
   await expect(pinnedKind(new MemoryStore(), hash)).rejects.toMatchObject({ code: 'not_found' });
 });

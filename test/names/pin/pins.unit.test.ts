@@ -1,4 +1,4 @@
-// What pins keep, over a store that deletes and collects.
+// Pins protect blobs from deletion and GC.
 
 import { expect, it } from 'vitest';
 import { type BlobHash, hashHex } from '../../../src/base/digest.js';
@@ -65,7 +65,7 @@ it('lists pins in order, page by page, and removes those of one name', async () 
   await expect(pins.remove('b', hashOf('4'))).rejects.toMatchObject({ code: 'not_found' });
 });
 
-it('leaves a pin as it is that is added again, and adds none of what is missing', async () => {
+it('adds pins idempotently, and rejects a pin of missing blobs', async () => {
   const { pins } = await openRetained();
   const pin = { name: 'a', blob: hashOf('1'), kind: 'blob' } as const;
   const added = await pins.add(pin, present);

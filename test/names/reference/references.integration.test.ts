@@ -1,4 +1,4 @@
-// References lead to blobs, keep them from being deleted by hand, and go when their blobs are gone.
+// References point to blobs, protect them from explicit deletes, and are dropped when their blobs are gone.
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,8 +22,8 @@ let referenced: ReferencedBlobs;
 let references: References;
 const retention = {
   hold: () => () => {},
-  commitRoot: async <T>(look: () => Promise<void>, write: (writer: never) => Promise<T>) => {
-    await look();
+  commitRoot: async <T>(scan: () => Promise<void>, write: (writer: never) => Promise<T>) => {
+    await scan();
     return write(undefined as never);
   },
 };
@@ -45,7 +45,7 @@ const put = async (text: string) => (await store.write(Buffer.from(text))).diges
 const needed = () =>
   withReferences({ find: async () => new Map(), findUnreachable: async (blobs) => [...blobs] }, referenced);
 
-it('the last writer wins, and namespaces do not see each other', async () => {
+it('the last writer wins, and namespaces are isolated', async () => {
   const [one, two] = [await put('one'), await put('two')];
   await references.set({ namespace: 'a', key: 'k' }, one, { tag: 'ä' });
   await references.set({ namespace: 'b', key: 'k' }, one);
@@ -59,15 +59,15 @@ it('the last writer wins, and namespaces do not see each other', async () => {
   expect(await readReference(store.keyRecords, { namespace: 'a', key: 'k' })).toBeUndefined();
 });
 
-it('refuses a reference to nothing, and one that says too much', async () => {
+it('rejects a reference to a missing blob, and an oversized one', async () => {
   const setting = references.set({ namespace: 'a', key: 'gone' }, digestBlob(Buffer.from('was never stored')));
   await expect(setting).rejects.toMatchObject({ code: 'not_found' });
   const long = { tag: 'x'.repeat(limits.keyRecordBytesMax) };
-  const telling = references.set({ namespace: 'a', key: 'long' }, await put('three'), long);
-  await expect(telling).rejects.toMatchObject({ code: 'invalid_argument' });
+  const oversized = references.set({ namespace: 'a', key: 'long' }, await put('three'), long);
+  await expect(oversized).rejects.toMatchObject({ code: 'invalid_argument' });
 });
 
-it('tells which reference needs a blob, until it leads elsewhere', async () => {
+it('finds the reference that protects a blob, until it is overwritten', async () => {
   const [old, next] = [await put('old'), await put('next')];
   await references.set({ namespace: 'needs', key: 'k' }, old);
   const what = async () => (await needed().find([old.hash])).get(hashKey(old.hash))?.describe(old.hash);
@@ -75,11 +75,11 @@ it('tells which reference needs a blob, until it leads elsewhere', async () => {
   await references.set({ namespace: 'needs', key: 'k' }, next);
   expect(await what()).toBeUndefined();
   expect((await needed().find([next.hash])).size).toBe(1);
-  // A cache lets go of what nobody uses.
+  // A reference does not protect its blob from eviction.
   expect(await needed().findUnreachable([next.hash])).toEqual([next.hash]);
 });
 
-it('finds the reference that is left of two', async () => {
+it('finds the remaining one of two references to a blob', async () => {
   const [blob, other] = [await put('wanted twice'), await put('wanted instead')];
   const [first, second] = ['one', 'two'].map((key) => ({ namespace: 'twice', key }));
   const find = async () => (await referenced.find([blob.hash])).map(({ key }) => key);
@@ -95,7 +95,7 @@ it('finds the reference that is left of two', async () => {
   }
 });
 
-it('forgets names of blobs that are gone, when many have gone', async () => {
+it('drops stale key records after many deletions', async () => {
   const named = new Sha256Store({ store, keyRecords: store.keyRecords, durability: 'disk' });
   const all = Array.from({ length: 20 }, (_, index) => Buffer.from(`content ${index}`));
   await named.writeMany(all.map((bytes) => ({ digest: sha256Digest(bytes), bytes })));
@@ -108,7 +108,7 @@ it('forgets names of blobs that are gone, when many have gone', async () => {
       throw error;
     },
   });
-  await stale.look();
+  await stale.scan();
   const before = store.keyRecords.count;
   stale.start();
   await store.delete(all.slice(5).map((bytes) => digestBlob(bytes).hash));

@@ -1,4 +1,4 @@
-// Blobs by their SHA-256 are the blobs of the store, and stored once.
+// Blobs addressed by SHA-256 are ordinary blobs of the store, and are stored once.
 
 import { createHash } from 'node:crypto';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -57,7 +57,7 @@ it.each([10, 65_536, 300_000])('finds %i bytes by both names, and stores them on
   expect(await store.usage()).toEqual({ blobs: before.blobs + 1, bytes: before.bytes + size });
 });
 
-it('has a name for a blob that was stored under its own before', async () => {
+it('adds an alias to a blob that was already stored under its BLAKE3 hash', async () => {
   const bytes = random.bytes(100);
   await store.write(bytes);
   const digest = sha256Digest(bytes);
@@ -67,7 +67,7 @@ it('has a name for a blob that was stored under its own before', async () => {
   expect(await named.stat([digest.hash])).toEqual([{ size: 100 }]);
 });
 
-it('stores nothing that is not what its name says', async () => {
+it('rejects bytes that do not match their SHA-256', async () => {
   const before = await store.usage();
   for (const size of [100, 100_000]) {
     const [right, wrong] = [random.bytes(size), random.bytes(size)];
@@ -82,14 +82,14 @@ it('stores nothing that is not what its name says', async () => {
   expect(await store.usage()).toEqual(before);
 });
 
-it('promises a blob to whoever finds it by its other name', async () => {
+it('leases a blob that is found by its alias', async () => {
   const bytes = random.bytes(100);
   const digest = sha256Digest(bytes);
   await named.write(bytes, { expect: digest });
   const leases = new Leases(shareLeases(60, 64));
   for (let second = 0; second < 100; second++) leases.passSecond();
-  const promising = new LeasingStore({ store, leases, holds: shareHolds(64) });
-  const asked = new Sha256Store({ store: promising, keyRecords: store.keyRecords, durability: 'disk' });
+  const leasing = new LeasingStore({ store, leases, holds: shareHolds(64) });
+  const asked = new Sha256Store({ store: leasing, keyRecords: store.keyRecords, durability: 'disk' });
   const { hash } = digestBlob(bytes);
   expect(leases.isRunning(hash)).toBe(false);
   await asked.stat([digest.hash], { intent: 'keep' });
@@ -102,7 +102,7 @@ it('always has the empty blob', async () => {
   expect(await readAll(empty)).toHaveLength(0);
 });
 
-it('does not wait for bytes that somebody else has brought meanwhile', async () => {
+it('finishes early if a concurrent upload stores the same bytes', async () => {
   const bytes = random.bytes(200_000);
   const digest = sha256Digest(bytes);
   async function* stalling(): AsyncGenerator<Uint8Array> {

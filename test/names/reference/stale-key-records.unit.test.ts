@@ -11,7 +11,7 @@ import { seededRandom } from '../../support/random.js';
 const random = seededRandom(1);
 const randomHash = () => toHash(random.bytes(32));
 
-it('looks at all notes after a start, whatever has been deleted since, and remembers deleted keys for a while', async () => {
+it('scans all key records after a start, and keeps tombstones for a while', async () => {
   const [name, forgotten, future] = [randomHash(), randomHash(), randomHash()];
   const words = new Map(
     [name, forgotten, future].map((key, at) => [hashKey(key), ['name', 'forgotten', 'future'][at]]),
@@ -37,7 +37,7 @@ it('looks at all notes after a start, whatever has been deleted since, and remem
   clock.advance(limits.staleKeyRecordsPauseMilliseconds);
   await expect.poll(() => rounds).toEqual(['name']);
   clock.advance(limits.deletedKeyMilliseconds);
-  await stale.look();
+  await stale.scan();
   expect(rounds[1]!.split(',').sort()).toEqual(['forgotten', 'future', 'name']);
   await stale.close();
 });

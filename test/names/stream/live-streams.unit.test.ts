@@ -13,7 +13,7 @@ liveStreamsSuite('rows in memory', openMemoryKv);
 const never = new AbortController().signal;
 const record = (text: string) => ({ timestamp: 0, isMetadata: false, bytes: Buffer.from(text) });
 
-it('stays in pieces while the disk has no room for it once more, and says so', async () => {
+it('stays in pieces and reports it while the disk lacks space for the merged blob', async () => {
   const clock = new ManualClock();
   const { streamsOf } = await openRetained({ clock });
   let freeBytes = 4;
@@ -30,7 +30,7 @@ it('stays in pieces while the disk has no room for it once more, and says so', a
   await streams.close();
 });
 
-it('is as long as it was for somebody who looked it up before its end', async () => {
+it('reports its size to a caller that looked it up before it ended', async () => {
   const { streamsOf } = await openRetained();
   const streams = await streamsOf('n0');
   await streams.append('cam', [record('1234')]);
@@ -41,7 +41,7 @@ it('is as long as it was for somebody who looked it up before its end', async ()
   expect((await streams.status(live)).size).toBe(4);
 });
 
-it('is not called damaged by a node that has not heard yet that it is gone', async () => {
+it('is not reported as damaged by a node that has not yet seen its removal', async () => {
   const { streamsOf, kv } = await openRetained();
   const streams = await streamsOf('n0');
   await streams.append('cam', [record('1234')]);
@@ -56,7 +56,7 @@ it('is not called damaged by a node that has not heard yet that it is gone', asy
   await other.close();
 });
 
-it('is not taken for another that has its key now', async () => {
+it('is not confused with a later stream under the same key', async () => {
   const { streamsOf } = await openRetained();
   const streams = await streamsOf('n0');
   await streams.append('cam', [record('1')]);
@@ -67,7 +67,7 @@ it('is not taken for another that has its key now', async () => {
   await streams.close();
 });
 
-it('begins with one transaction, and stores what comes next while it gets what came before', async () => {
+it('starts with one transaction, and stores the next piece while committing the previous one', async () => {
   const kv = await openMemoryKv();
   const { plain, streamsOf } = await openRetained({ kv });
   const streams = await streamsOf('n0');
@@ -100,7 +100,7 @@ it('begins with one transaction, and stores what comes next while it gets what c
   await streams.close();
 });
 
-it('keeps no publisher waiting whose records nobody stores', async () => {
+it('unblocks a publisher whose records will not be stored', async () => {
   const { streamsOf } = await openRetained();
   const streams = await streamsOf('n0');
   const writer = await streams.publish('cam');

@@ -11,7 +11,7 @@ const pieceAt = (start: number, length: number) => ({
   marks: Array.from({ length }, () => ({ length: 1, timestamp: 0, isMetadata: false })),
 });
 
-it('keeps no more memory alive than it counts', () => {
+it('retains no more memory than it accounts for', () => {
   const recent = new RecentPieces();
   const message = new Uint8Array(100_000);
   const add = (at: number) => recent.add('a', pieceAt(1000 * at, 1000), message.subarray(0, 1000));

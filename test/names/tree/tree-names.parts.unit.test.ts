@@ -1,4 +1,4 @@
-// Trees whose blobs are parts: what only removed versions needed goes, soon, and nothing else.
+// Trees of collectable blobs: GC promptly deletes exactly the blobs that only removed versions referenced.
 
 import { expect, it } from 'vitest';
 import type { BlobHash } from '../../../src/base/digest.js';
@@ -25,7 +25,7 @@ async function blobsOf(contents: readonly string[]): Promise<Uint8Array[]> {
   return [...files, ...nodes];
 }
 
-/** As a client does it: asks what is missing, sends that, and names the tree. Returns the hashes of all its blobs. */
+/** Finds the missing blobs, uploads them and names the tree, like a client. Returns the hashes of all its blobs. */
 async function sync(
   { store, names, holds }: Machine,
   name: string,
@@ -37,11 +37,11 @@ async function sync(
   const hashes = blobs.map(({ digest }) => digest.hash);
   const stats = await store.stat(hashes, { intent: 'hold' });
   await pause();
-  const answers = await store.writeMany(
+  const results = await store.writeMany(
     blobs.filter((_, index) => stats[index] === undefined),
     { collectable: true },
   );
-  expect(answers.filter((answer) => answer instanceof Error)).toEqual([]);
+  expect(results.filter((result) => result instanceof Error)).toEqual([]);
   await pause();
   const tree = hashes.at(-1)!;
   await names.set({ name, tree, host: '', itemCount: contents.length, fileBytes: 0 }, () => expectAll(store, hashes));
@@ -55,7 +55,7 @@ async function expectAll(store: Machine['store'], hashes: readonly BlobHash[]): 
 
 const many = Array.from({ length: 30 }, (_, index) => `content ${index}`);
 
-it('gives back what a removed name alone needed, soon', async () => {
+it('promptly deletes the blobs that only a removed name referenced', async () => {
   const machine = await openRetained({ clock });
   const { store, names, plain } = machine;
   const itself = await store.write(Buffer.from(many[0]!));
@@ -64,7 +64,7 @@ it('gives back what a removed name alone needed, soon', async () => {
   const second = await sync(machine, 'second', many.slice(10));
   await names.remove('first');
   clock.advance(limits.collectionDelayMilliseconds);
-  // Ten files, of which one was also stored by itself, and the root.
+  // Ten files, one of which is also a standalone blob, and the root.
   await expect.poll(async () => (await plain.usage()).blobs).toBe(before.blobs + 11 - 10);
   await expectAll(store, [...second, itself.digest.hash]);
   await names.remove('second');
@@ -75,7 +75,7 @@ it('gives back what a removed name alone needed, soon', async () => {
 it.each<[string, (names: Machine['names']) => Promise<unknown>]>([
   ['one version', (names) => names.remove('docs@1')],
   ['old versions by rule', (names) => names.prune('docs', { last: 1 })],
-])('gives back what %s needed', async (_, remove) => {
+])('deletes the blobs that %s referenced', async (_, remove) => {
   const machine = await openRetained({ clock });
   const { names, plain } = machine;
   await sync(machine, 'docs', many.slice(0, 20));
@@ -85,7 +85,7 @@ it.each<[string, (names: Machine['names']) => Promise<unknown>]>([
   await expect.poll(async () => (await plain.usage()).blobs).toBe(latest.length);
 });
 
-it('lets go later what a sync has held that did not need it in the end', async () => {
+it('later deletes the blobs that a sync held but did not reference', async () => {
   const machine = await openRetained({ clock });
   const { store, names, plain, holds, collector } = machine;
   const hashes = await sync(machine, 'docs', many);
@@ -99,33 +99,37 @@ it('lets go later what a sync has held that did not need it in the end', async (
   await expect.poll(() => plain.usage()).toEqual({ blobs: 0, bytes: 0 });
 });
 
-itRandom('loses nothing while trees that share blobs come and go, and everything is collected', 5, async (random) => {
-  const machine = await openRetained();
-  const { store, names, collector, plain } = machine;
-  const named = new Map<string, BlobHash[]>();
-  let isOver = false;
-  const pause = async () => {
-    for (let turns = random.between(1, 20); turns > 0; turns--) await new Promise((resolve) => setImmediate(resolve));
-  };
-  const collecting = (async () => {
-    for (; !isOver; await pause()) await collector.collectAll();
-  })();
-  const client = async (name: string) => {
-    for (let step = 0; step < 10; step++) {
-      const contents = many.filter(() => random.chance(0.3));
-      named.set(name, await sync(machine, name, contents.length > 0 ? contents : many, pause));
-      await pause();
-      if (!random.chance(0.5)) continue;
-      named.delete(name);
-      await names.remove(name);
-    }
-  };
-  await Promise.all(['a', 'b', 'c'].map(client)).finally(() => {
-    isOver = true;
-  });
-  await collecting;
-  await expectAll(store, [...named.values()].flat());
-  for (const name of named.keys()) await names.remove(name);
-  await collector.collectAll();
-  expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
-});
+itRandom(
+  'loses nothing, and collects all garbage, while trees that share blobs are added and removed',
+  5,
+  async (random) => {
+    const machine = await openRetained();
+    const { store, names, collector, plain } = machine;
+    const named = new Map<string, BlobHash[]>();
+    let isOver = false;
+    const pause = async () => {
+      for (let turns = random.between(1, 20); turns > 0; turns--) await new Promise((resolve) => setImmediate(resolve));
+    };
+    const collecting = (async () => {
+      for (; !isOver; await pause()) await collector.collectAll();
+    })();
+    const client = async (name: string) => {
+      for (let step = 0; step < 10; step++) {
+        const contents = many.filter(() => random.chance(0.3));
+        named.set(name, await sync(machine, name, contents.length > 0 ? contents : many, pause));
+        await pause();
+        if (!random.chance(0.5)) continue;
+        named.delete(name);
+        await names.remove(name);
+      }
+    };
+    await Promise.all(['a', 'b', 'c'].map(client)).finally(() => {
+      isOver = true;
+    });
+    await collecting;
+    await expectAll(store, [...named.values()].flat());
+    for (const name of named.keys()) await names.remove(name);
+    await collector.collectAll();
+    expect(await plain.usage()).toEqual({ blobs: 0, bytes: 0 });
+  },
+);

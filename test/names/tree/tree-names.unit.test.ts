@@ -1,4 +1,4 @@
-// Names of trees over metadata in memory, on a clock that the test holds.
+// Named trees over in-memory metadata, with a fake clock.
 
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../src/base/clock.js';
@@ -14,14 +14,14 @@ import { MemoryStore } from '../../../src/store/cas/memory-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 import { withoutDeletions } from '../../support/without-deletions.js';
 
-/** Of trees that are always there. */
+/** A blob check that always passes. */
 class Names extends TreeNames {
   override set(added: NewNamedTree, look = async () => {}) {
     return super.set(added, look);
   }
 }
 
-/** Trees need no blobs here. */
+/** These tests store no blobs. */
 const store = new MemoryStore();
 const day = 24 * 3600 * 1000;
 const treeOf = (content: string) => hashBytes(Buffer.from(content));
@@ -67,7 +67,7 @@ it.each([400, -400])('finds the other versions by day after a clock was off by %
   }
 });
 
-it('counts what is stored at midnight to the day that begins', async () => {
+it('assigns a version stored at midnight to the new day', async () => {
   const { names } = await begin('2026-01-05T00:00:00Z');
   await names.set(added('docs', 'a'));
   expect((await names.find('docs@2026-01-05')).version).toBe(1);
@@ -106,7 +106,7 @@ it('takes any other text as a name', async () => {
 
 const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
-it('makes no version of the tree that the name has already', async () => {
+it('adds no version if the newest is the same tree', async () => {
   const { clock, names } = await begin();
   const first = await names.set(added('docs', 'a'));
   clock.advance(day);
@@ -115,7 +115,7 @@ it('makes no version of the tree that the name has already', async () => {
   expect((await names.set(added('docs', 'a'))).version).toBe(3);
 });
 
-it('of two that expect the same version one alone succeeds', async () => {
+it('lets only one of two writers that expect the same version succeed', async () => {
   const { kv } = await begin();
   const [names, elsewhere] = [kv, kv].map(
     (each) =>
@@ -132,7 +132,7 @@ it('of two that expect the same version one alone succeeds', async () => {
   expect(await names!.countVersions('docs')).toBe(20);
 });
 
-it('loses no version to another that is stored at the same time', async () => {
+it('loses no version under concurrent writes', async () => {
   const { kv } = await begin();
   const names = new Names({
     store,
@@ -147,7 +147,7 @@ it('loses no version to another that is stored at the same time', async () => {
   expect((await names.versions('docs', { limit: 2, before: 4 })).map(({ version }) => version)).toEqual([3, 2]);
 });
 
-it('removes a version, and uses its number no more', async () => {
+it('removes a version, and does not reuse its number', async () => {
   const { names } = await begin();
   for (const content of ['a', 'b', 'c', 'd']) await names.set(added('docs', content));
   await names.remove('docs@2');
@@ -172,11 +172,11 @@ it('removes a name with its last version, or with all of them', async () => {
   await expect(names.remove('b')).rejects.toMatchObject({ code: 'not_found' });
 });
 
-it('removes a name with more versions than one transaction takes', async () => {
+it('removes a name with more versions than fit in one transaction', async () => {
   const { kv, names } = await begin();
   await names.set(added('docs', 'a'));
   const { value } = (await kv.get(textKey('tree/name/docs')))!;
-  // As if so many had been stored.
+  // Simulate that many stored versions.
   const last = 2 * limits.kvDeletedCountMax + 5;
   const row = { ...JSON.parse(Buffer.from(value).toString()), last };
   await kv.txn({ success: [{ kind: 'put', key: textKey('tree/name/docs'), value: textKey(JSON.stringify(row)) }] });
@@ -185,7 +185,7 @@ it('removes a name with more versions than one transaction takes', async () => {
   expect(await kv.count({ start: textKey('tree/'), end: textKey('tree0') })).toBe(0);
 });
 
-it('prunes versions by rule, and leaves what is found by day as it was', async () => {
+it('prunes versions by rule without changing lookups by date', async () => {
   const { clock, names } = await begin('2026-01-01T10:00:00Z');
   for (let i = 0; i < 12; i++) {
     await names.set(added('docs', `${i}`));
@@ -217,7 +217,7 @@ it('prunes nothing without a rule, or without the name', async () => {
   expect(await names.countVersions('docs')).toBe(2);
 });
 
-it('keeps a version whatever is pruned and removed at the same time', async () => {
+it('always keeps one version under concurrent prunes and removals', async () => {
   const { kv } = await begin();
   const names = new Names({ store, retention: withoutDeletions(kv), kv, clock: systemClock, random: systemRandom });
   for (let i = 0; i < 10; i++) await names.set(added('docs', `${i}`));

@@ -1,4 +1,4 @@
-// Moves the bytes of one request into an upload session.
+// Streams the body of one request into an upload session.
 
 import { Interruptible } from '../../../base/async/interruptible.js';
 import { CairnError } from '../../../base/errors.js';
@@ -12,7 +12,7 @@ export interface ReceivedPart {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Resolves when the whole part is durable. If the source fails or is interrupted, rejects after the bytes before that are durable. */
+/** Resolves when the part is durable. If the source fails or is interrupted, saves what arrived, then rejects. */
 export async function receivePart({ writer, source, lease, signal }: ReceivedPart): Promise<void> {
   const pieces = new Interruptible(source);
   const cancel = () => pieces.interrupt(new CairnError('canceled', 'canceled', { cause: signal?.reason }));
@@ -40,7 +40,7 @@ async function takeAll(writer: UploadWriter, pieces: Interruptible, lease: Uploa
     lease.moved();
     partBytes += piece.length;
     if (partBytes > partBytesMax) {
-      throw new CairnError('invalid_argument', `a part of this upload has at most ${partBytesMax} bytes`, {
+      throw new CairnError('invalid_argument', `each part of this upload must be at most ${partBytesMax} bytes`, {
         subject: { kind: 'parameter', id: 'chunk_size' },
       });
     }

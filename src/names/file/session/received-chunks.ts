@@ -1,5 +1,5 @@
-// What an upload session has received, by size and checksum. With that a client
-// can tell whether it is the beginning of the file that it wants to send.
+// Lists the sizes and checksums of the bytes that an upload session has received. A client compares them with its file
+// before it resumes the session.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
@@ -16,10 +16,7 @@ export interface ReceivedChunk {
   readonly sha256: Uint8Array;
 }
 
-/**
- * The whole chunks in order, and last the bytes after them: together, all bytes
- * up to the session's offset. Throws `not_found` if there is no such session.
- */
+/** Lists the complete chunks, then the tail: together, all bytes up to the session's offset. Throws `not_found`. */
 export async function receivedChunks(
   { kv, store }: { readonly kv: KvStore; readonly store: BlobStore },
   uploadId: string,
@@ -27,7 +24,7 @@ export async function receivedChunks(
 ): Promise<PageOf<ReceivedChunk>> {
   const { page, pageSize, skip } = chunksPage(request);
   await readUpload(kv, uploadId);
-  // Both rows must be read at the same moment, since a part may be arriving.
+  // Read both rows in one transaction, since a part may be arriving.
   const reads = [uploadKeys.session(uploadId), uploadKeys.chunks(uploadId)];
   const { results } = await kv.txn({ success: reads.map((start) => ({ kind: 'range', range: { start } })) });
   const [session, saved] = results.map(firstValue);

@@ -1,4 +1,4 @@
-// The tail of an upload session: the bytes of its unfinished chunk, in the staging area, with their checksum.
+// The tail of an upload session: the bytes of its unfinished chunk, kept in the staging area with a checksum.
 
 import { blobPieces } from '../../../base/blob-pieces.js';
 import type { BlobStore } from '../../../base/blob-store.js';
@@ -21,20 +21,20 @@ export class StagedTail {
     this.#checksum = checksum;
   }
 
-  /** Makes an empty tail. Bytes that were staged under its name are cut off. */
+  /** Creates an empty tail, truncating any staged bytes of that name. */
   static async create(area: StagingArea, name: string): Promise<StagedTail> {
     const staging = await area.open(name, 0);
-    if (staging === undefined) throw new CairnError('storage', `nothing can be staged as ${name}`);
+    if (staging === undefined) throw new CairnError('storage', `cannot create staging file ${name}`);
     return new StagedTail(name, staging, 0);
   }
 
-  /** Opens the tail that a session's row describes. Undefined if its bytes are gone. The caller must check them with `isIntact`. */
+  /** Opens the tail, or returns undefined if its bytes are gone. The caller must verify it with `isIntact`. */
   static async open(area: StagingArea, { name, size, checksum }: TailRow): Promise<StagedTail | undefined> {
     const staging = await area.open(name, size);
     return staging && new StagedTail(name, staging, checksum);
   }
 
-  /** Stages bytes that another node has staged. Undefined if it left no blob of them. */
+  /** Stages a tail from the blob that another node saved it in. Returns undefined if there is no such blob. */
   static async fetch(
     area: StagingArea,
     { name, blob }: TailRow,
@@ -64,13 +64,13 @@ export class StagedTail {
     this.#checksum = crc32(bytes, this.#checksum);
   }
 
-  /** Makes the bytes durable. Returns what the session's row must say about them. */
+  /** Makes the bytes durable, and returns their description for the session's row. */
   async sync(): Promise<TailRow> {
     await this.#staging.sync();
     return { name: this.name, size: this.size, checksum: this.#checksum };
   }
 
-  /** Whether all bytes are there and are those that were staged. */
+  /** Whether the staged bytes match the checksum. */
   async isIntact(): Promise<boolean> {
     let checksum = 0;
     for await (const piece of this.pieces()) checksum = crc32(piece, checksum);
@@ -89,7 +89,7 @@ export class StagedTail {
   }
 }
 
-/** Writes a chunk that has outgrown memory to its session's tail. Bytes that are staged already are not written again. */
+/** Spills a chunk to its session's tail, skipping the bytes that are already staged. */
 export class TailSpill implements ChunkSpill {
   readonly #store: Pick<BlobStore, 'write'>;
   readonly #tail: StagedTail;
@@ -110,7 +110,7 @@ export class TailSpill implements ChunkSpill {
     return (await this.#store.write(this.#whole(), { collectable: true })).digest;
   }
 
-  /** The chunk without a byte that may follow it in the tail, and belongs to the next chunk. */
+  /** Yields the chunk only. The tail may end with a byte that belongs to the next chunk. */
   async *#whole(): AsyncGenerator<Uint8Array> {
     let left = this.#size;
     for await (const piece of this.#tail.pieces()) {

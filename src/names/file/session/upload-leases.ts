@@ -1,5 +1,5 @@
-// Lets only one request of this process at a time work on an upload session. A request that receives bytes
-// keeps its session. But if it has stalled, as a broken connection does, the next request interrupts it.
+// Gives one request in this process exclusive use of an upload session. The holder keeps the session as long as it
+// receives bytes. If it stalls, as on a broken connection, the next request preempts it.
 
 import { deferred } from '../../../base/async/deferred.js';
 import type { Clock } from '../../../base/clock.js';
@@ -7,9 +7,9 @@ import { limits } from '../../../base/limits.js';
 import { changedByAnother } from './upload-writer.js';
 
 export interface UploadLease {
-  /** Must be called when bytes arrive. A holder that does not call it for long has stalled. */
+  /** Call whenever bytes arrive. After `uploadStalledMilliseconds` without a call, the holder counts as stalled. */
   moved(): void;
-  /** Sets what interrupts the holder. It is called at once if the holder should have been interrupted before. */
+  /** Registers the callback that interrupts the holder. It runs immediately if an interrupt is already pending. */
   onInterrupt(interrupt: (reason: unknown) => void): void;
   release(): void;
 }

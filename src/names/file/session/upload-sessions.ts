@@ -1,7 +1,6 @@
-// Uploads that can be resumed. A session is for one file, whose size is known from the start. Its bytes come
-// in order, in any number of requests, and the server may restart in between. The session's offset says how
-// many bytes are durable. It goes back only if staged bytes are lost or damaged. When all bytes are there, the
-// client completes the session, which makes a version of the file. A session that nobody continues expires.
+// Resumable uploads. A session uploads one file of known size, in order, over any number of requests and server
+// restarts. Its offset counts the durable bytes, and decreases only if staged bytes are lost or damaged. After the last
+// byte the client completes the session, which commits a version of the file. Idle sessions expire.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import { emptyDigest } from '../../../base/digest.js';
@@ -18,7 +17,7 @@ import { firstChunks } from '../list-chunks.js';
 import { MinReplicasStore } from '../min-replicas-store.js';
 import { refuseMissingChunks } from '../missing-chunks.js';
 import { readPage, resolvePage } from '../page.js';
-import type { Beside } from '../put-versions.js';
+import type { ExtraTxn } from '../put-versions.js';
 import {
   decodeDoneRow,
   decodeUploadRow,
@@ -44,7 +43,7 @@ import {
 } from './upload-writer.js';
 
 export interface UploadSessionsDeps extends FileServiceDeps, Pick<UploadWriterDeps, 'staging' | 'isShared'> {
-  /** Called with the errors of work in the background. */
+  /** Called with errors of background work. */
   readonly report: (error: unknown) => void;
 }
 
@@ -53,18 +52,18 @@ export interface UploadInfo {
   /** `u_` and 32 hex digits. */
   readonly uploadId: string;
   readonly name: string;
-  /** Bytes of the whole file. */
+  /** The size of the whole file in bytes. */
   readonly size: number;
-  /** Bytes that are durable, and where the next part begins. */
+  /** The number of durable bytes, which is where the next part starts. */
   readonly offset: number;
-  /** The most bytes that one part may have; undefined if there is no limit. */
+  /** The maximum size of a part; undefined if unlimited. */
   readonly partBytesMax: number | undefined;
   readonly contentType: string | undefined;
   readonly createdAt: number;
-  /** Every part puts this off. */
+  /** Extended by every part. */
   readonly expiresAt: number;
   readonly ifExists: 'version' | 'fail';
-  /** The name that the last client to create or continue the session gave itself; undefined if it gave none. */
+  /** The self-chosen name of the last client to create or append to the session, if it gave one. */
   readonly sender: string | undefined;
   readonly metadata: UploadMetadata | undefined;
   readonly copiesMin: number | undefined;
@@ -81,7 +80,7 @@ export interface CreateUploadOptions {
   readonly ifExists?: 'version' | 'fail' | undefined;
   readonly sender?: string | undefined;
   readonly metadata?: UploadMetadata | undefined;
-  /** On how many nodes all that is answered must be: see `WriteOptions`. */
+  /** The minimum number of replicas of all acknowledged bytes; see `WriteOptions`. */
   readonly copiesMin?: number | undefined;
 }
 
@@ -90,7 +89,7 @@ export interface AppendOptions {
   /** Throws `conflict` unless the last sender had this name. */
   readonly after?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Called with the current session before it is changed. If it throws, nothing is changed. */
+  /** A precondition on the current session. If it throws, nothing is changed. */
   readonly when?: ((current: UploadInfo) => void) | undefined;
 }
 
@@ -98,7 +97,7 @@ export class UploadSessions {
   readonly #deps: UploadSessionsDeps;
   readonly #catalog: FileCatalog;
   readonly #leases: UploadLeases;
-  /** No session expires before this time, since no client could continue while the server was not running. */
+  /** A grace period after startup, since clients could not resume while the server was down. */
   readonly #expiresFrom: number;
   #closed = false;
   #cancelSweep = () => {};
@@ -111,14 +110,14 @@ export class UploadSessions {
     this.#expiresFrom = deps.clock.now() + limits.uploadReturnMilliseconds;
   }
 
-  /** Looks for expired sessions now, and then every `uploadSweepMilliseconds`, until it is closed. */
+  /** Deletes expired sessions now and every `uploadSweepMilliseconds`, until `close`. */
   startSweeping(): void {
     this.#sweepRegularly();
   }
 
   /**
-   * Throws `invalid_argument` for a name, size or part size that is not valid, `already_exists` if
-   * the name is taken and `ifExists` is `fail`, and `failed_precondition` for more copies than blobs have.
+   * Throws `invalid_argument` for an invalid name, size or part size, `already_exists` if the name is taken and
+   * `ifExists` is `fail`, and `failed_precondition` if `copiesMin` exceeds the replication factor.
    */
   async create(name: string, size: number, options: CreateUploadOptions = {}): Promise<UploadInfo> {
     const { partBytesMax, contentType, ifExists = 'version', sender, metadata, copiesMin } = options;
@@ -148,7 +147,7 @@ export class UploadSessions {
     return this.#info((await readUpload(this.#deps.kv, uploadId)).row);
   }
 
-  /** The sessions that are not complete, in order of their ids. */
+  /** Lists the unfinished sessions, sorted by id. */
   async list(request: PageRequest = {}): Promise<PageOf<UploadInfo>> {
     const resolved = resolvePage(request);
     const { kv } = this.#deps;
@@ -168,10 +167,9 @@ export class UploadSessions {
   }
 
   /**
-   * Takes in a part that begins at the session's offset. Resolves when all of it is durable. Throws
-   * `conflict` for another offset, and while another request sends bytes. Throws `invalid_argument` if
-   * there are more bytes than the part or the file may have; of such a part, only what was already saved
-   * counts. If the source fails, its error is thrown, and the bytes before that are durable and count.
+   * Appends a part at the session's offset, and resolves when it is durable. Throws `conflict` for any other offset, or
+   * while another request is appending. Throws `invalid_argument` if the part or the file would be too long; only bytes
+   * saved before that point are kept. If the source fails, saves the bytes received and rethrows its error.
    */
   async append(
     uploadId: string,
@@ -195,9 +193,9 @@ export class UploadSessions {
   }
 
   /**
-   * Makes the file, or its new version. Throws `invalid_argument` while bytes are missing, and `already_exists`
-   * if the name is taken and `ifExists` is `fail`. For `uploadLifeMilliseconds`, completing the session again
-   * returns the same, unless the file is deleted. `when` is called with the file that has the name.
+   * Commits the file or its new version. Throws `invalid_argument` if bytes are missing, and `already_exists` if the
+   * name is taken and `ifExists` is `fail`. Idempotent for `uploadLifeMilliseconds`, unless the file is deleted. `when`
+   * is a precondition on the existing file.
    */
   async complete(uploadId: string, { when }: { readonly when?: Condition | undefined } = {}): Promise<CompletedUpload> {
     return this.#working(uploadId, async () => {
@@ -206,7 +204,7 @@ export class UploadSessions {
       try {
         return await this.#complete(await readUpload(this.#deps.kv, uploadId), when);
       } catch (error) {
-        // Another server may have completed it meanwhile, for the same client, who has lost the connection there and asks again.
+        // The client may be retrying after a lost connection to another server, which has since completed the upload.
         const doneThere = await this.#findDone(uploadId).catch(() => undefined);
         if (doneThere === undefined) throw error;
         return doneThere;
@@ -214,7 +212,7 @@ export class UploadSessions {
     });
   }
 
-  /** What `complete` has returned, if the session is complete. */
+  /** Returns the earlier result of `complete`, if there is one. */
   async #findDone(uploadId: string): Promise<CompletedUpload | undefined> {
     const item = isUploadId(uploadId) ? await this.#deps.kv.get(uploadKeys.done(uploadId)) : undefined;
     if (item === undefined) return undefined;
@@ -228,19 +226,21 @@ export class UploadSessions {
     const { uploadId, size, offset, tail, name, contentType, ifExists, metadata } = held.row;
     if (offset < size) {
       const subject = { kind: 'upload', id: uploadId } as const;
-      throw new CairnError('invalid_argument', `${offset} of ${size} bytes are there`, { subject });
+      throw new CairnError('invalid_argument', `the upload is incomplete: ${offset} of ${size} bytes received`, {
+        subject,
+      });
     }
     const writer = await this.#openWriter(held);
     try {
       const manifest = await writer.finish();
       const { deletedCount } = this.#deps.retention;
       await refuseMissingChunks(store, manifest).catch(async (error: unknown) => {
-        // Only a new upload brings the missing blobs back. If the session stayed, clients would continue it instead.
+        // Only a new upload can replace the missing blobs. Drop the session, or clients would keep resuming it.
         if (errorCode(error) === 'conflict') await dropUpload(this.#deps, held);
         throw error;
       });
-      const beside = this.#endOf(held);
-      const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, beside, deletedCount });
+      const extra = this.#endOf(held);
+      const info = await this.#catalog.add({ name, manifest, contentType, ifExists, when, extra, deletedCount });
       if (tail !== undefined) await staging.remove(tail.name);
       return { ...info, chunks: await firstChunks(store, manifest), metadata };
     } finally {
@@ -248,10 +248,10 @@ export class UploadSessions {
     }
   }
 
-  /** Gives a session up, and interrupts a request that sends bytes to it. Throws `not_found` if there is no such session. */
+  /** Deletes a session, interrupting any request that is appending to it. Throws `not_found`. */
   async abort(uploadId: string, { when }: Pick<AppendOptions, 'when'> = {}): Promise<void> {
     if (when !== undefined) when(await this.info(uploadId));
-    await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was given up'));
+    await this.#leases.interrupt(uploadId, new CairnError('canceled', 'the upload was aborted'));
     await this.#working(uploadId, async () => {
       const held = await readUpload(this.#deps.kv, uploadId);
       when?.(this.#info(held.row));
@@ -259,14 +259,14 @@ export class UploadSessions {
     });
   }
 
-  /** Forgets a complete session; its file stays. Throws `not_found` if there is no such session. */
+  /** Deletes the record of a completed session, but not its file. Throws `not_found`. */
   async forget(uploadId: string): Promise<void> {
     const key = uploadKeys.done(uploadId);
     if (!isUploadId(uploadId) || (await this.#deps.kv.get(key)) === undefined) throw noSuchUpload(uploadId);
     await this.#deps.kv.txn({ success: [{ kind: 'delete', range: { start: key } }] });
   }
 
-  /** Interrupts the requests under way, and waits for them. The bytes that they have received are durable. */
+  /** Interrupts in-flight requests, and waits until the bytes that they received are durable. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#cancelSweep();
@@ -298,7 +298,7 @@ export class UploadSessions {
     if (this.#closed) throw closedError();
     const lease = await this.#leases.take(uploadId);
     try {
-      // The sessions may have been closed while this waited for the last holder.
+      // `close` may have been called while this request waited for the previous holder.
       if (this.#closed) throw closedError();
       return await work(lease);
     } finally {
@@ -306,7 +306,7 @@ export class UploadSessions {
     }
   }
 
-  /** Throws `conflict` if staged bytes were lost. The session's row has then been set back to an earlier offset. */
+  /** If staged bytes were lost, rewinds the session's offset and throws `conflict`. */
   async #openWriter(held: HeldUpload): Promise<UploadWriter> {
     const writer = await UploadWriter.open({ ...this.#deps, store: this.#storeFor(held.row) }, held);
     if (writer.offset === held.row.offset) return writer;
@@ -322,8 +322,8 @@ export class UploadSessions {
     return copiesMin ? new MinReplicasStore(this.#deps.store, copiesMin) : this.#deps.store;
   }
 
-  /** What ends a session in the transaction that adds its version. */
-  #endOf(held: HeldUpload): Beside {
+  /** The writes that end the session atomically with the commit of its version. */
+  #endOf(held: HeldUpload): ExtraTxn {
     const { uploadId, metadata } = held.row;
     const { kv, clock } = this.#deps;
     const expiresAt = clock.now() + limits.uploadLifeMilliseconds;
@@ -356,12 +356,12 @@ export class UploadSessions {
 
 function otherOffset({ uploadId, offset }: UploadRow): CairnError {
   const subject = { kind: 'upload', id: uploadId } as const;
-  return new CairnError('conflict', `the upload goes on at ${offset}`, { subject });
+  return new CairnError('conflict', `the upload must resume at offset ${offset}`, { subject });
 }
 
 function noSize(parameter: string, value: number): CairnError {
   const subject = { kind: 'parameter', id: parameter } as const;
-  return new CairnError('invalid_argument', `${value} is no ${parameter}`, { subject });
+  return new CairnError('invalid_argument', `invalid ${parameter}: ${value}`, { subject });
 }
 
 function closedError(): CairnError {

@@ -1,4 +1,4 @@
-// Ends sessions that nobody goes on with, and forgets complete ones; removes staged bytes that no session names.
+// Deletes expired upload sessions, expired records of completed ones, and orphaned staging files.
 
 import type { BlobStore } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -6,7 +6,7 @@ import type { StagingArea } from '../../../base/staging.js';
 import { prefixRange } from '../../../meta/keys.js';
 import type { KeyRange, KeyValue, KvStore, Operation } from '../../../meta/kv.js';
 import type { Retention } from '../../../store/gc/retaining-store.js';
-import { savedNeed } from '../file-roots.js';
+import { savedUploadReferrer } from '../file-roots.js';
 import { decodeDoneRow, decodeUploadRow, uploadKeys } from '../upload-rows.js';
 import { type HeldUpload, isUploadId, uploadUnchanged } from './upload-writer.js';
 
@@ -21,11 +21,10 @@ export interface SweepDeps extends DropDeps {
   readonly clock: Clock;
   /** No session expires before this time. */
   readonly expiresFrom: number;
-  /** Does the work, unless a request works on the session at this moment. */
+  /** Runs `work` unless a request currently holds the session. */
   readonly unlessHeld: (uploadId: string, work: () => Promise<void>) => Promise<void>;
 }
 
-/** The operations that delete a session. */
 export function deletesOf(uploadId: string): readonly Operation[] {
   return [
     { kind: 'delete', range: { start: uploadKeys.session(uploadId) } },
@@ -39,7 +38,7 @@ export async function dropUpload({ store, retention, kv, staging }: DropDeps, he
   const saved = await kv.get(uploadKeys.chunks(uploadId));
   const { succeeded } = await kv.txn({ compares: [uploadUnchanged(held)], success: deletesOf(uploadId) });
   if (!succeeded) return;
-  if (saved !== undefined) retention.release(savedNeed(store, saved.value));
+  if (saved !== undefined) retention.release(savedUploadReferrer(store, saved.value));
   if (tail !== undefined) await staging.remove(tail.name);
 }
 

@@ -1,7 +1,7 @@
-// Takes in bytes of one upload session. Whole chunks go to the store, and the bytes after them to the staging area; in a cluster also
-// to the store, so that any node can go on.
-// Then the session's row is updated. After a pause, chunking continues where the last whole chunk ended. So an
-// upload in many parts is cut into the same chunks as one in a single part, and completing it needs no second pass.
+// Writes the bytes of one upload session. Complete chunks go to the store. The remaining tail goes to the staging area,
+// and in a cluster also to the store, so that any node can resume. The session's row is updated last. Chunking resumes
+// at the last chunk boundary, so the chunks do not depend on how the upload was split into parts, and completion needs
+// no second pass.
 
 import { type BlobHash, formatHash } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -10,18 +10,18 @@ import type { StagingArea } from '../../../base/staging.js';
 import { type Manifest, ManifestBuilder } from '../../../format/chunk/manifest-builder.js';
 import type { Compare, KvStore, Operation } from '../../../meta/kv.js';
 import { ChunkWriter } from '../chunk-writer.js';
-import { builderNeed } from '../file-roots.js';
+import { builderReferrer } from '../file-roots.js';
 import type { FileServiceDeps } from '../file-service.js';
 import { decodeUploadRow, encodeUploadRow, type TailRow, type UploadRow, uploadKeys } from '../upload-rows.js';
 import { StagedTail, TailSpill } from './staged-tail.js';
 
 export interface UploadWriterDeps extends Pick<FileServiceDeps, 'store' | 'retention' | 'kv' | 'clock' | 'budget'> {
   readonly staging: StagingArea;
-  /** Whether other nodes may go on with an upload, which have the same store and metadata, but not what is staged here. */
+  /** Whether other nodes, which share the store and the metadata but not the staging area, may resume an upload. */
   readonly isShared: () => boolean;
 }
 
-/** A session's row as it was last read or written. It is written again only if nobody has changed it since. */
+/** A session's row as last read or written, with the revision for the next compare-and-swap. */
 export interface HeldUpload {
   readonly row: UploadRow;
   readonly revision: number;
@@ -36,7 +36,7 @@ export async function readUpload(kv: KvStore, uploadId: string): Promise<HeldUpl
 
 export function noSuchUpload(uploadId: string): CairnError {
   const subject = { kind: 'upload', id: uploadId } as const;
-  return new CairnError('not_found', `there is no upload ${JSON.stringify(uploadId)}`, { subject });
+  return new CairnError('not_found', `upload ${JSON.stringify(uploadId)} not found`, { subject });
 }
 
 export function isUploadId(text: string): boolean {
@@ -53,14 +53,14 @@ export class UploadWriter {
   readonly #writer: ChunkWriter;
   #held: HeldUpload;
   #savedAt: number;
-  /** Where the unfinished chunk began when the session's chunks were last saved. */
+  /** The offset of the unfinished chunk when the session's chunks were last saved. */
   #storedCut: number;
   #tail: { readonly cut: number; readonly staged: StagedTail } | undefined;
-  /** Names of tails that are not needed any more, though the row may still name one. */
+  /** Superseded tails. They are removed after the next save, since the row may still name one. */
   #obsolete: string[] = [];
-  /** The blob of the tail that was saved last. */
+  /** The blob that holds the last saved tail. */
   #tailBlob: BlobHash | undefined;
-  /** Ends the protection of blobs that the row does not name yet. */
+  /** Releases the GC hold on blobs that the row does not reference yet. */
   readonly #release: () => void;
 
   private constructor(deps: UploadWriterDeps, held: HeldUpload, builder: ManifestBuilder) {
@@ -71,16 +71,16 @@ export class UploadWriter {
     this.#storedCut = builder.bytes;
     const openSpill = async () => new TailSpill(store, await this.#openTail());
     this.#writer = new ChunkWriter({ store, chunking: held.row.chunking, budget, openSpill, builder });
-    const need = builderNeed(store, builder);
+    const referrer = builderReferrer(store, builder);
     this.#release = deps.retention.hold({
       mark: (marks) => {
         if (this.#tailBlob !== undefined) marks.add(this.#tailBlob);
-        return need.mark(marks);
+        return referrer.mark(marks);
       },
     });
   }
 
-  /** Continues where the row says. If the tail is gone or damaged, `offset` is less than in the row. */
+  /** Resumes from the row. If the tail is missing or damaged, `offset` is less than the row's offset. */
   static async open(deps: UploadWriterDeps, held: HeldUpload): Promise<UploadWriter> {
     const saved = await deps.kv.get(uploadKeys.chunks(held.row.uploadId));
     const { store } = deps;
@@ -104,7 +104,7 @@ export class UploadWriter {
     return this.#writer.builder.bytes + this.#writer.openBytes;
   }
 
-  /** Whether a crash would cost more than to save what has come. */
+  /** Whether enough bytes and enough time have accumulated to justify a checkpoint. */
   get isSaveDue(): boolean {
     const { uploadSaveBytes, uploadSaveMilliseconds } = limits;
     return (
@@ -113,17 +113,19 @@ export class UploadWriter {
     );
   }
 
-  /** `invalid_argument` when there would be more bytes than the session is for. */
+  /** Throws `invalid_argument` if the bytes exceed the session's declared size. */
   async take(bytes: Uint8Array): Promise<void> {
     const { uploadId, size } = this.#held.row;
     if (this.offset + bytes.length > size) {
       const subject = { kind: 'upload', id: uploadId } as const;
-      throw new CairnError('invalid_argument', `the upload has ${size} bytes, and more came`, { subject });
+      throw new CairnError('invalid_argument', `received more than the upload's declared size of ${size} bytes`, {
+        subject,
+      });
     }
     await this.#writer.take(bytes);
   }
 
-  /** Makes all bytes durable, and updates the row. Throws `conflict` if another process has changed the row meanwhile. */
+  /** Makes all bytes durable and updates the row. Throws `conflict` if another process has changed the row. */
   async save(): Promise<void> {
     const { kv, clock, staging } = this.#deps;
     await this.#writer.settle();
@@ -144,7 +146,7 @@ export class UploadWriter {
     for (const name of this.#obsolete.splice(0)) await staging.remove(name);
   }
 
-  /** Ends the last chunk and the manifest. Both are durable when this resolves. The row stays as it is. */
+  /** Completes the last chunk and the manifest, and resolves when they are durable. Does not update the row. */
   finish(): Promise<Manifest> {
     return this.#writer.finish();
   }
@@ -172,7 +174,7 @@ export class UploadWriter {
     for await (const piece of staged.pieces()) await this.#writer.take(piece);
   }
 
-  /** The tail of the unfinished chunk. A tail of an earlier chunk is dropped first. */
+  /** Opens the tail of the unfinished chunk, first dropping that of an earlier chunk. */
   async #openTail(): Promise<StagedTail> {
     const cut = this.#writer.builder.bytes;
     if (this.#tail?.cut !== cut) {
@@ -209,5 +211,5 @@ export class UploadWriter {
 
 export function changedByAnother(uploadId: string): CairnError {
   const subject = { kind: 'upload', id: uploadId } as const;
-  return new CairnError('conflict', 'another request goes on with this upload', { subject });
+  return new CairnError('conflict', 'another request is writing to this upload', { subject });
 }

@@ -3,7 +3,7 @@ import { CairnError } from '../../../../src/base/errors.js';
 import { UploadLeases } from '../../../../src/names/file/session/upload-leases.js';
 import { ManualClock } from '../../../support/manual-clock.js';
 
-it('cuts short who was told to stop before it said how', async () => {
+it('delivers an interrupt that arrived before the callback was registered', async () => {
   const leases = new UploadLeases(new ManualClock());
   const lease = await leases.take('u');
   const interrupted = leases.interrupt('u', new CairnError('canceled', 'given up'));

@@ -1,4 +1,4 @@
-// Upload sessions over real parts on a real disk, closed and opened again.
+// Upload sessions on a real disk, across restarts.
 
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -25,7 +25,7 @@ import { withoutDeletions } from '../../../support/without-deletions.js';
 
 const small: Chunking = { kind: 'fastcdc', averageBytes: 1024 };
 
-/** Everything that a process has; the directory and the store outlive it. */
+/** The state of one process. The directory and the store outlive it. */
 class Process {
   readonly sessions: UploadSessions;
   readonly files: FileService;
@@ -86,11 +86,11 @@ async function* breaksAfter(pieces: Iterable<Uint8Array>): AsyncGenerator<Uint8A
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 
-/** A source that waits until it is told to go on. */
+/** A source that pauses until `resume` is called. */
 function stalling(first: Uint8Array) {
-  let goOn = () => {};
-  const told = new Promise<void>((resolve) => {
-    goOn = resolve;
+  let resume = () => {};
+  const resumed = new Promise<void>((resolve) => {
+    resume = resolve;
   });
   let taken = () => {};
   const started = new Promise<void>((resolve) => {
@@ -99,19 +99,23 @@ function stalling(first: Uint8Array) {
   async function* source() {
     yield first;
     taken();
-    await told;
+    await resumed;
   }
-  return { source: source(), started, goOn };
+  return { source: source(), started, resume };
 }
 
 describe('upload sessions', () => {
   describe.each<{ name: string; chunking: Chunking; budget: number }>([
-    { name: 'cut by contents', chunking: small, budget: 1 << 30 },
-    { name: 'cut by contents, without memory', chunking: { kind: 'fastcdc', averageBytes: 1 << 16 }, budget: 0 },
-    { name: 'of a fixed length', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 1 << 30 },
-    { name: 'of a fixed length, without memory', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 0 },
+    { name: 'content-defined chunks', chunking: small, budget: 1 << 30 },
+    {
+      name: 'content-defined chunks, no memory budget',
+      chunking: { kind: 'fastcdc', averageBytes: 1 << 16 },
+      budget: 0,
+    },
+    { name: 'fixed-size chunks', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 1 << 30 },
+    { name: 'fixed-size chunks, no memory budget', chunking: { kind: 'fixed', chunkBytes: 300_000 }, budget: 0 },
   ])('$name', ({ chunking, budget }) => {
-    itRandom('make the same file as an upload in one go, whatever happens on the way', 2, (random) =>
+    itRandom('produce the same file as a single upload, despite interruptions', 2, (random) =>
       withDirectory(async (directory) => {
         const store = new MemoryStore();
         const start = () => Process.start(directory, store, { chunking, budget: new ByteBudget(budget) });
@@ -148,7 +152,7 @@ describe('upload sessions', () => {
   it.each<{ name: string; chunking: Chunking; budget: number }>([
     { name: 'in memory', chunking: { kind: 'fastcdc', averageBytes: 1 << 20 }, budget: 1 << 30 },
     { name: 'on the disk', chunking: { kind: 'fixed', chunkBytes: 50 << 20 }, budget: 0 },
-  ])('save what streams in without a pause, on the way, with the open end $name', async ({ chunking, budget }) => {
+  ])('checkpoint a continuous stream, with the tail $name', async ({ chunking, budget }) => {
     const bytes = seededRandom(1).bytes(10_000_001);
     const rounds = 10;
     const size = rounds * bytes.length;
@@ -169,7 +173,7 @@ describe('upload sessions', () => {
           }
         }
         expect((await sessions.append(uploadId, 0, watched())).offset).toBe(size);
-        // When there was enough, the time had not come yet.
+        // The byte threshold was reached before the time threshold.
         expect(8 * bytes.length).toBeGreaterThan(limits.uploadSaveBytes);
         expect(new Set(seen)).toEqual(new Set([0, 9 * bytes.length]));
         expect((await sessions.complete(uploadId)).manifest).toEqual(whole.manifest);
@@ -200,7 +204,7 @@ describe('upload sessions', () => {
       expect((await sessions.list()).total).toBe(1);
     }));
 
-  it('tell what they have received, by checksums', () =>
+  it('list the checksums of the received bytes', () =>
     withProcess(async ({ sessions }) => {
       const bytes = seededRandom(1).bytes(1_000_000);
       const { uploadId } = await sessions.create('name', bytes.length + 1);
@@ -226,12 +230,12 @@ describe('upload sessions', () => {
         }
         expect(at).toBe(offset);
       }
-      // More than one node of the manifest holds, so some of them are stored already.
+      // More chunks than fit in one manifest node, so some nodes are already stored.
       expect(total).toBeGreaterThan(limits.manifestRowsCountMax);
       await expect(sessions.chunks('u_0')).rejects.toMatchObject({ code: 'not_found' });
     }));
 
-  it('take no part that is to follow on somebody else', () =>
+  it('reject a part that expects a different previous sender', () =>
     withProcess(async ({ sessions }) => {
       const { uploadId } = await sessions.create('name', 4, { sender: 'one' });
       await sessions.append(uploadId, 0, streamOf([Buffer.from('a')]), { sender: 'two', after: 'one' });
@@ -242,7 +246,7 @@ describe('upload sessions', () => {
       expect(await sessions.info(uploadId)).toMatchObject({ offset: 2, sender: undefined });
     }));
 
-  it('take no part that is too long, and then nothing of it', () =>
+  it('reject an oversized part entirely', () =>
     withProcess(async ({ sessions }) => {
       const { uploadId } = await sessions.create('name', 10, { partBytesMax: 6 });
       for (const pieces of [['1234567'], ['12345', '67']]) {
@@ -268,7 +272,7 @@ describe('upload sessions', () => {
         code: 'conflict',
       });
       await expect(sessions.complete(uploadId)).rejects.toMatchObject({ code: 'conflict' });
-      first.goOn();
+      first.resume();
       expect((await one).offset).toBe(2);
       await expect(sessions.append(uploadId, 0, streamOf([Buffer.from('ab')]))).rejects.toMatchObject({
         code: 'conflict',
@@ -276,7 +280,7 @@ describe('upload sessions', () => {
       expect((await sessions.append(uploadId, 2, streamOf([Buffer.from('cd')]))).offset).toBe(4);
     }));
 
-  it('pass from a request that has stalled to the next', async () => {
+  it('let a new request preempt a stalled one', async () => {
     const clock = new ManualClock();
     await withProcess(
       async ({ sessions }) => {
@@ -294,7 +298,7 @@ describe('upload sessions', () => {
     );
   });
 
-  it('pass to nobody who was waiting for them when the server stops', async () => {
+  it('are not granted to a waiting request when the server stops', async () => {
     const clock = new ManualClock();
     await withProcess(
       async ({ sessions }) => {
@@ -313,7 +317,7 @@ describe('upload sessions', () => {
     );
   });
 
-  it('end when they are given up, with who brings them bytes', () =>
+  it('interrupt the appending request when aborted', () =>
     withProcess(async ({ sessions, deps }) => {
       const { uploadId } = await sessions.create('name', 4);
       const stuck = stalling(Buffer.from('ab'));
@@ -332,7 +336,7 @@ describe('upload sessions', () => {
       expect(await deps.staging.names()).toEqual([]);
     }));
 
-  it('expire when nobody goes on with them, and take their staged bytes along', async () => {
+  it('expire when idle, and delete their staged bytes', async () => {
     const clock = new ManualClock();
     await withProcess(
       async ({ sessions, deps }) => {
@@ -353,7 +357,7 @@ describe('upload sessions', () => {
     );
   });
 
-  it('outlive a time without a server, and then wait for an hour', async () => {
+  it('survive server downtime, with a grace period of an hour', async () => {
     const clock = new ManualClock();
     await withProcess(
       async ({ sessions, deps }) => {
@@ -376,7 +380,7 @@ describe('upload sessions', () => {
     );
   });
 
-  it('are swept beside files of others, which stay', () =>
+  it('leave unrelated staging files alone when swept', () =>
     withProcess(async ({ sessions, deps }, directory) => {
       const orphan = `u_${'0'.repeat(32)}.0`;
       for (const name of ['.DS_Store', orphan, 'backup']) await writeFile(join(directory, 'staging', name), 'bytes');
@@ -384,7 +388,7 @@ describe('upload sessions', () => {
       expect((await deps.staging.names()).sort()).toEqual(['.DS_Store', 'backup']);
     }));
 
-  it('go on at another node, which does not have what the first has staged', () =>
+  it('resume on another node that lacks the staged bytes', () =>
     withProcess(
       async ({ sessions, deps, files }) => {
         const other = new UploadSessions({ ...deps, staging: new MemoryStaging() });
@@ -402,7 +406,7 @@ describe('upload sessions', () => {
       { isShared: () => true },
     ));
 
-  it.each(['fail', 'version'] as const)('are completed once by nodes that are asked together: %s', (ifExists) =>
+  it.each(['fail', 'version'] as const)('are completed once by concurrent requests to two nodes: %s', (ifExists) =>
     withProcess(
       async ({ sessions, files, deps }) => {
         const bytes = seededRandom(9).bytes(9000);
@@ -418,7 +422,7 @@ describe('upload sessions', () => {
     ),
   );
 
-  it('go back to the last whole chunk when staged bytes are lost or damaged, and say so', async () => {
+  it('rewind to the last complete chunk if staged bytes are lost or damaged, and report it', async () => {
     const bytes = seededRandom(1).bytes(20_000);
     for (const damage of ['lost', 'damaged']) {
       await withProcess(async ({ sessions, deps, files }) => {
@@ -454,7 +458,7 @@ describe('upload sessions', () => {
     }),
   );
 
-  it('are given up when a chunk of theirs was deleted, so that whoever comes again begins anew', () =>
+  it('are dropped if a chunk was deleted, so that the client starts over', () =>
     withProcess(async ({ sessions, files }, _directory, store) => {
       const bytes = seededRandom(3).bytes(20_000);
       const { uploadId } = await sessions.create('torn', bytes.length);
@@ -465,7 +469,7 @@ describe('upload sessions', () => {
       expect(await files.findByName('torn')).toBeUndefined();
     }));
 
-  it('fail at their start and at their end where a file of the name must not exist', () =>
+  it('fail on creation and on completion if the name must be new and is taken', () =>
     withProcess(async ({ sessions, files }) => {
       const { uploadId } = await sessions.create('name', 0, { ifExists: 'fail' });
       await files.upload('name', new Uint8Array(1));
