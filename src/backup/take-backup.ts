@@ -145,7 +145,7 @@ async function copySnapshot(deps: TakeBackupDeps, cluster: string): Promise<Copi
 /** A damaged blob was not deleted, so the new snapshot keeps the repository's copy, which may be the last good one. */
 async function findDamaged(
   { source, place: repository }: TakeBackupDeps,
-  { listed, present, reachable }: Readonly<Record<'listed' | 'present' | 'needed', HashSet>>,
+  { listed, present, reachable }: Readonly<Record<'listed' | 'present' | 'reachable', HashSet>>,
 ) {
   const wasStandalone = new HashSet();
   const vanished: Digest[] = [];

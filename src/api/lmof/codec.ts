@@ -1,23 +1,20 @@
-// A codec is one version of LMOF: how its bodies are read and written. All else in this folder is the same for every version.
+// A codec reads and writes the message bodies of one LMOF version. Everything else is shared by all versions.
 
 import type { LumeoError } from '../common/error-map.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
-import type { AnyAnswer, AnyRequest } from './lmof-messages.js';
+import type { AnyRequest, AnyResponse } from './lmof-messages.js';
 import type { MessageBody } from './message-body.js';
 import type { Action } from './message-types.js';
 
 export interface Codec {
   readonly version: number;
-  /** Longest body that a request may have. A request of an unknown type is skipped up to this length. */
+  /** The maximum size of a request body. A request of unknown type is skipped if it is within this size. */
   bodyBytesMax(action: Action | undefined): number;
-  /**
-   * Reads a request. The content of an upload may still be arriving when this resolves: it is read through `body`.
-   * `invalid_argument` when the request is malformed.
-   */
+  /** Decodes a request, or throws `invalid_argument`. An upload's content may still be arriving through `body`. */
   read(action: Action, requestId: bigint, body: MessageBody, held: HeldBytes): Promise<AnyRequest>;
-  /** The messages of an answer, each as parts to be sent in order. The memory that they take is charged to `held`. */
-  answer(requestId: bigint, answer: AnyAnswer, held: HeldBytes): AsyncIterable<readonly Uint8Array[]>;
-  /** `action` is undefined for a request of an unknown type, whose answer carries the type of the request. */
+  /** Yields the messages of a response, each as buffers to send in order. Their memory is charged to `held`. */
+  respond(requestId: bigint, response: AnyResponse, held: HeldBytes): AsyncIterable<readonly Uint8Array[]>;
+  /** `action` is undefined for an unknown request type. The error response then echoes that type. */
   fail(
     requestId: bigint,
     request: { readonly type: number; readonly action: Action | undefined },

@@ -1,6 +1,6 @@
-// The head of every LMOF message, 24 bytes, all integers big-endian:
+// The 24-byte header of every LMOF message. All integers are big-endian:
 //   0  magic `LMOF`     4  version u16     6  type u16     8  length of the body u64     16  request id u64
-// Length and request id are 64-bit numbers that need not fit a JavaScript number, so they are bigints here.
+// The length and the request id are bigints, because they may exceed the safe integer range.
 
 import { CairnError } from '../../base/errors.js';
 
@@ -24,10 +24,10 @@ export function encodeHeader({ version, type, length, requestId }: Header): Buff
   return bytes;
 }
 
-/** Reads `headerBytes` bytes. `invalid_argument` when they do not begin a message. */
+/** Throws `invalid_argument` if the magic number is wrong. */
 export function decodeHeader(bytes: Buffer): Header {
   if (bytes.compare(lmofMagic, 0, 4, 0, 4) !== 0) {
-    throw new CairnError('invalid_argument', `a message begins with LMOF, not with ${bytes.toString('hex', 0, 4)}`);
+    throw new CairnError('invalid_argument', `a message must start with LMOF, got ${bytes.toString('hex', 0, 4)}`);
   }
   return {
     version: bytes.readUInt16BE(4),

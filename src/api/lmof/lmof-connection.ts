@@ -1,8 +1,8 @@
-// One LMOF connection from its first message to its last. Requests are read one after the other, and answered as they finish,
-// under the ids they came with. While `lmofRequestsCountMax` of them are under way, no further one is read. Two kinds finish
-// before the next request is read: AUTH, which changes the connection, and an upload of version 2, whose body is still coming.
+// Serves one LMOF connection. Requests are pipelined: they are read in order, and each response is sent when ready,
+// under its request id. Reading pauses while `lmofRequestsCountMax` requests are in flight, during AUTH, which changes
+// the connection's identity, and during a version 2 upload, whose body is still arriving.
 //
-// The connection ends when the peer ends it, falls silent, or sends something after which the next message cannot be found.
+// The connection ends when the peer closes it, is idle for too long, or breaks the framing.
 
 import type { Duplex } from 'node:stream';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -13,7 +13,7 @@ import { toLumeoError } from '../common/error-map.js';
 import { HeldBytes } from '../flow/held-bytes.js';
 import type { Codec } from './codec.js';
 import { decodeHeader, type Header, headerBytes } from './header.js';
-import type { AnyAnswer, AnyRequest } from './lmof-messages.js';
+import type { AnyRequest, AnyResponse } from './lmof-messages.js';
 import { MessageBody } from './message-body.js';
 import { type Action, actionOf } from './message-types.js';
 import { SocketReader } from './socket-reader.js';
@@ -33,20 +33,20 @@ export interface LmofCall {
   readonly milliseconds: number;
 }
 
-/** Admits and performs the requests of one peer. */
+/** Authorizes and executes the requests of one peer. */
 export interface LmofSession {
-  /** Name of the account that was admitted last; empty before that, and on a server without accounts. */
+  /** The most recently authorized account; empty before that, and on a server without accounts. */
   readonly account: string;
-  /** Called before a request's body is read. Fails when this peer may not do that. */
+  /** Called before a request's body is read. Throws if the peer lacks the required permission. */
   admit(action: Action): Promise<void>;
   /** Whether the server has accounts and this peer has not presented valid credentials yet. */
   isAnonymous(): boolean;
-  perform(request: AnyRequest, signal: AbortSignal): Promise<AnyAnswer>;
+  perform(request: AnyRequest, signal: AbortSignal): Promise<AnyResponse>;
 }
 
 export interface LmofConnectionDeps {
   readonly clock: Clock;
-  /** Bytes that all requests on all connections may hold. */
+  /** The memory budget shared by all connections. */
   readonly budget: ByteBudget;
   readonly session: LmofSession;
   /** Counts a request of an anonymous peer: see `AnonymousRequests.enter`. */
@@ -67,7 +67,7 @@ export class LmofConnection {
   readonly #reader: SocketReader;
   readonly #writer: SocketWriter;
   readonly #abort = new AbortController();
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #draining = false;
 
   constructor(stream: Duplex, deps: LmofConnectionDeps) {
@@ -75,42 +75,42 @@ export class LmofConnection {
     this.#deps = deps;
     this.#reader = new SocketReader(stream, deps.clock);
     this.#writer = new SocketWriter(stream, deps.clock);
-    stream.once('close', () => this.#abort.abort(new CairnError('canceled', 'the client went away')));
+    stream.once('close', () => this.#abort.abort(new CairnError('canceled', 'the client disconnected')));
   }
 
-  /** Resolves when everything that was read has been answered and the connection is ending. */
+  /** Resolves when every request read has received its response and the connection is closing. */
   async run(): Promise<void> {
     try {
       while (!this.#draining && (await this.#next()));
-      await Promise.all(this.#underWay);
+      await Promise.all(this.#inFlight);
       this.#stream.end();
-      this.#reader.leave();
+      this.#reader.lingerClose();
     } catch {
-      // The peer is gone, too slow, or does not speak LMOF: there is nobody to tell.
+      // The peer disconnected, is too slow, or does not speak LMOF, so no error can be sent.
       this.#stream.destroy();
-      await Promise.all(this.#underWay);
+      await Promise.all(this.#inFlight);
     }
   }
 
-  /** Reads no further request; those under way are answered. */
+  /** Stops reading requests. Those in flight still complete. */
   drain(): void {
     this.#draining = true;
     this.#reader.stop();
   }
 
-  /** Reads one request and starts its answer. False when no further request can be read. */
+  /** Reads one request and starts serving it. Returns false if no more requests can be read. */
   async #next(): Promise<boolean> {
     const head = await this.#reader.read(headerBytes, limits.lmofIdleMillisecondsMax);
     if (head === undefined) return false;
-    // A peer may be silent while it waits for answers.
-    if (head === 'idle') return this.#underWay.size > 0;
+    // A peer that is waiting for responses is not idle.
+    if (head === 'idle') return this.#inFlight.size > 0;
     const header = decodeHeader(head);
     const codec = codecs.get(header.version);
     if (codec === undefined) {
       return this.#refuse(
         version1,
         header,
-        new CairnError('invalid_argument', `there is no version ${header.version}`),
+        new CairnError('invalid_argument', `unsupported LMOF version ${header.version}`),
       );
     }
     const action = actionOf(header.type);
@@ -118,14 +118,14 @@ export class LmofConnection {
     const bytesMax =
       isPublic && this.#deps.session.isAnonymous() ? limits.publicMessage.bytesMax : codec.bodyBytesMax(action);
     if (header.length > BigInt(bytesMax)) {
-      const message = `a body of this type has at most ${bytesMax} bytes, not ${header.length}`;
+      const message = `a body of this type must be at most ${bytesMax} bytes, got ${header.length}`;
       return this.#refuse(codec, header, new CairnError('too_large', message));
     }
     await this.#serve({ codec, header, action, body: new MessageBody(this.#reader, Number(header.length)) });
     return true;
   }
 
-  /** Sends the last message of a connection: where the next request begins cannot be known. */
+  /** Sends a final error, for when the start of the next request cannot be determined. */
   async #refuse(codec: Codec, header: Header, error: CairnError): Promise<false> {
     await this.#send(this.#failure(codec, header, error));
     return false;
@@ -138,26 +138,26 @@ export class LmofConnection {
     const leave = this.#deps.session.isAnonymous()
       ? this.#deps.enterAnonymous(() => this.#stream.destroy())
       : undefined;
-    // A request that cannot be read is answered like any other; then the rest of its body is thrown away.
+    // A malformed request gets a normal error response, and the rest of its body is discarded.
     const request = await settled(async () => {
-      if (action === undefined) throw new CairnError('invalid_argument', `there is no message type ${header.type}`);
+      if (action === undefined) throw new CairnError('invalid_argument', `unknown message type ${header.type}`);
       await this.#deps.session.admit(action);
       return codec.read(action, header.requestId, body, held);
     });
-    const call = this.#answer(incoming, request, held);
+    const call = this.#respond(incoming, request, held);
     const done = call.finally(() => {
       held.release();
       leave?.();
-      this.#underWay.delete(done);
+      this.#inFlight.delete(done);
     });
-    this.#underWay.add(done);
+    this.#inFlight.add(done);
     if (action === 'AUTH' || body.remaining > 0) await done;
     await body.discard();
-    while (this.#underWay.size >= limits.lmofRequestsCountMax) await Promise.race(this.#underWay);
+    while (this.#inFlight.size >= limits.lmofRequestsCountMax) await Promise.race(this.#inFlight);
   }
 
-  /** Never fails: a peer that is gone needs no answer. */
-  async #answer(incoming: Incoming, request: Settled<AnyRequest>, held: HeldBytes): Promise<void> {
+  /** Never rejects: errors in sending to a disconnected peer are ignored. */
+  async #respond(incoming: Incoming, request: Settled<AnyRequest>, held: HeldBytes): Promise<void> {
     const { codec, header, action, body } = incoming;
     const { clock, session, onCall } = this.#deps;
     const started = clock.monotonic();
@@ -165,8 +165,8 @@ export class LmofConnection {
     let failure: unknown;
     try {
       if (request.status === 'rejected') throw request.reason;
-      const answer = await session.perform(request.value, this.#abort.signal);
-      for await (const parts of codec.answer(header.requestId, answer, held)) bytesOut += await this.#send(parts);
+      const response = await session.perform(request.value, this.#abort.signal);
+      for await (const parts of codec.respond(header.requestId, response, held)) bytesOut += await this.#send(parts);
     } catch (error) {
       failure = error;
       bytesOut += await this.#send(this.#failure(codec, header, error)).catch(() => 0);
@@ -185,7 +185,7 @@ export class LmofConnection {
     return codec.fail(requestId, { type, action: actionOf(type) }, toLumeoError(error, this.#deps.clock.now()));
   }
 
-  /** Sends one message; answers its length. */
+  /** Sends one message, and returns its length. */
   async #send(parts: readonly Uint8Array[]): Promise<number> {
     await this.#writer.write(parts);
     return parts.reduce((sum, { length }) => sum + length, 0);

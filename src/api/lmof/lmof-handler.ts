@@ -1,4 +1,4 @@
-// LMOF as a face of the server: makes a socket an LMOF connection, and reports each of its calls to the log and the metrics.
+// The LMOF protocol handler: wraps a socket in an `LmofConnection`, and reports its calls to the log and metrics.
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -10,8 +10,8 @@ import { isServerFault } from '../common/error-map.js';
 import { LmofConnection } from './lmof-connection.js';
 import { type LmofSessionDeps, lmofSession } from './lmof-session.js';
 
-export interface LmofFaceDeps extends LmofSessionDeps {
-  /** Bytes that all requests may hold. */
+export interface LmofHandlerDeps extends LmofSessionDeps {
+  /** The memory budget shared by all requests. */
   readonly budget: ByteBudget;
   readonly anonymous: AnonymousRequests;
   readonly logger: Logger;
@@ -19,8 +19,8 @@ export interface LmofFaceDeps extends LmofSessionDeps {
   readonly onCall: CallObserver;
 }
 
-/** Takes sockets whose first bytes say LMOF. The caller runs the connection. */
-export function lmofHandler(deps: LmofFaceDeps): (socket: Socket) => LmofConnection {
+/** Accepts sockets that start with the LMOF magic number. The caller runs the connection. */
+export function lmofHandler(deps: LmofHandlerDeps): (socket: Socket) => LmofConnection {
   const { clock, budget, logger, nextCallId, onCall } = deps;
   return (socket) => {
     const connection = connectionOf(socket);

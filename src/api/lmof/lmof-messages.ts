@@ -1,5 +1,5 @@
-// What LMOF messages say, whatever version they are written in. Version 1 uses these shapes as they are, in JSON; version 2
-// turns them into Protocol Buffers, with a file's bytes behind the message instead of in it.
+// The version-independent form of LMOF messages. Version 1 sends these types as JSON. Version 2 converts them to
+// Protocol Buffers, with file content after the message instead of inside it.
 
 import type { BlobSource } from '../../base/blob-store.js';
 import type { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
@@ -7,11 +7,11 @@ import type { Action } from './message-types.js';
 
 export interface UploadRequest {
   readonly file_name: string;
-  /** Exact in version 2; a hint in version 1, since its clients do not all count the same bytes. */
+  /** Exact in version 2. Only a hint in version 1, whose clients do not all count the same bytes. */
   readonly file_size: number | undefined;
   readonly isSizeExact: boolean;
   readonly content_type?: string | undefined;
-  /** `fail` refuses a name that exists; otherwise it gets a new version. */
+  /** `fail` rejects an existing name. By default, the file gets a new version. */
   readonly if_exists?: string | undefined;
   readonly content: BlobSource;
 }
@@ -19,7 +19,7 @@ export interface UploadRequest {
 export interface DownloadRequest {
   readonly file_id: string;
   readonly offset?: number | undefined;
-  /** To the end of the file when it is absent. */
+  /** Defaults to the rest of the file. */
   readonly length?: number | undefined;
   readonly version?: number | undefined;
 }
@@ -35,7 +35,7 @@ export interface HeartbeatRequest {
   readonly stats?: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** A token, or a name with its password. */
+/** A token, or a user name and password. */
 export interface AuthRequest {
   readonly token?: string | undefined;
   readonly username?: string | undefined;
@@ -57,38 +57,36 @@ export interface Replica {
   readonly role: string;
 }
 
-/** As over HTTP, and where each chunk is stored. */
-export interface UploadAnswer extends ReturnType<typeof storedFileData> {
+/** The HTTP upload response, plus the replicas of each chunk. */
+export interface UploadResponse extends ReturnType<typeof storedFileData> {
   /** The first chunks, at most `uploadChunksListedCountMax`. */
   readonly chunks: (ReturnType<typeof chunkData> & { readonly replicas: readonly Replica[] })[];
 }
 
-export interface DownloadAnswer {
+export interface DownloadResponse {
   readonly file_id: string;
   readonly file_name: string;
   /** Size of the whole file. */
   readonly file_size: number;
   readonly offset: number;
-  /** Bytes in this answer. */
+  /** The number of bytes in this response. */
   readonly length: number;
   /** Exactly `length` bytes; can be read only once. */
   readonly content: AsyncIterable<Uint8Array>;
 }
 
-/** As over HTTP. */
-export interface ListAnswer extends ReturnType<typeof pageOf> {
+export interface ListResponse extends ReturnType<typeof pageOf> {
   readonly files: readonly ReturnType<typeof listedFileData>[];
 }
 
-export interface Answers {
-  readonly UPLOAD: UploadAnswer;
-  readonly DOWNLOAD: DownloadAnswer;
+export interface Responses {
+  readonly UPLOAD: UploadResponse;
+  readonly DOWNLOAD: DownloadResponse;
   readonly DELETE: Readonly<Record<string, never>>;
-  readonly LIST: ListAnswer;
+  readonly LIST: ListResponse;
   readonly HEARTBEAT: { readonly timestamp: string };
   readonly AUTH: { readonly user: string; readonly roles: readonly string[] };
 }
 
-/** A request with its action. */
 export type AnyRequest = { [A in Action]: { readonly action: A; readonly request: Requests[A] } }[Action];
-export type AnyAnswer = { [A in Action]: { readonly action: A; readonly answer: Answers[A] } }[Action];
+export type AnyResponse = { [A in Action]: { readonly action: A; readonly response: Responses[A] } }[Action];

@@ -1,5 +1,4 @@
-// Performs what one peer asks for over LMOF, with the file service and the cluster. A session remembers the credentials that
-// its peer has presented, and its connection is closed when they are revoked.
+// Executes one peer's LMOF requests. A session keeps the peer's credentials, and disconnects if they are revoked.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
@@ -14,7 +13,7 @@ import type { Connection } from '../auth/connection.js';
 import type { Permission } from '../auth/principal.js';
 import { chunkData, listedFileData, pageOf, storedFileData } from '../http/v1/file-shapes.js';
 import type { LmofSession } from './lmof-connection.js';
-import type { Answers, AnyAnswer, AnyRequest, AuthRequest, Replica, Requests } from './lmof-messages.js';
+import type { AnyRequest, AnyResponse, AuthRequest, Replica, Requests, Responses } from './lmof-messages.js';
 import type { Action } from './message-types.js';
 
 export interface LmofSessionDeps {
@@ -24,7 +23,7 @@ export interface LmofSessionDeps {
   readonly clock: Clock;
 }
 
-const needs: Readonly<Record<Action, Permission>> = {
+const permissions: Readonly<Record<Action, Permission>> = {
   UPLOAD: 'write',
   DOWNLOAD: 'read',
   DELETE: 'delete',
@@ -35,7 +34,7 @@ const needs: Readonly<Record<Action, Permission>> = {
 
 export function lmofSession(deps: LmofSessionDeps, connection: Connection, socket: Duplex): LmofSession {
   const { files, cluster, authorizer, clock } = deps;
-  /** The credentials of the last successful AUTH, written as the `Authorization` header of HTTP. */
+  /** The credentials of the last successful AUTH, as an HTTP `Authorization` value. */
   let authorization: string | undefined;
   let account = '';
   let stopWatching = () => {};
@@ -49,7 +48,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
   };
   socket.once('close', () => stopWatching());
 
-  const actions: { [A in Action]: (request: Requests[A], signal: AbortSignal) => Promise<Answers[A]> } = {
+  const actions: { [A in Action]: (request: Requests[A], signal: AbortSignal) => Promise<Responses[A]> } = {
     async UPLOAD({ file_name, file_size, isSizeExact, content_type, if_exists, content }, signal) {
       const stored = await files.upload(file_name, content, {
         ifExists: ifExistsOf(if_exists),
@@ -64,7 +63,7 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
     async DOWNLOAD({ file_id, offset = 0, length, version }, signal) {
       const { info, bytes } = await files.open(file_id, { version });
       if (offset > info.size) {
-        throw new CairnError('out_of_range', `the file has ${info.size} bytes, and none from ${offset} on`);
+        throw new CairnError('out_of_range', `offset ${offset} is beyond the file's size of ${info.size} bytes`);
       }
       const range = resolveRange(info.size, offset, Math.min(length ?? info.size, info.size - offset));
       return {
@@ -105,11 +104,11 @@ export function lmofSession(deps: LmofSessionDeps, connection: Connection, socke
     },
     isAnonymous: () => authorization === undefined && account === '' && !authorizer.isOpen(),
     async admit(action) {
-      await admit(needs[action]);
+      await admit(permissions[action]);
     },
     async perform({ action, request }: AnyRequest, signal) {
       const perform = actions[action] as (request: unknown, signal: AbortSignal) => Promise<unknown>;
-      return { action, answer: await perform(request, signal) } as AnyAnswer;
+      return { action, response: await perform(request, signal) } as AnyResponse;
     },
   };
 }
@@ -118,7 +117,7 @@ function ifExistsOf(text: string | undefined): 'version' | 'fail' {
   if (text === undefined || text === 'version' || text === 'fail') return text ?? 'version';
   throw new CairnError(
     'invalid_argument',
-    `if_exists is "version" or "fail", not ${JSON.stringify(text).slice(0, 64)}`,
+    `if_exists must be "version" or "fail", got ${JSON.stringify(text).slice(0, 64)}`,
     {
       subject: { kind: 'parameter', id: 'if_exists' },
     },
@@ -138,7 +137,7 @@ async function findReplicas(cluster: Cluster): Promise<(blob: BlobHash) => reado
 async function knownNode(cluster: Cluster, nodeId: string): Promise<void> {
   const { nodes } = await cluster.info();
   if (nodes.some((node) => node.nodeId === nodeId)) return;
-  throw new CairnError('not_found', `there is no node ${JSON.stringify(nodeId).slice(0, 64)}`, {
+  throw new CairnError('not_found', `node ${JSON.stringify(nodeId).slice(0, 64)} not found`, {
     subject: { kind: 'node', id: nodeId },
   });
 }
@@ -146,7 +145,7 @@ async function knownNode(cluster: Cluster, nodeId: string): Promise<void> {
 function authorizationOf({ token, username, password }: AuthRequest): string {
   if (token !== undefined) return `Bearer ${token}`;
   if (username === undefined || password === undefined) {
-    throw new CairnError('invalid_argument', 'AUTH takes a token, or a username and a password');
+    throw new CairnError('invalid_argument', 'AUTH requires a token, or a username and a password');
   }
   return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
 }

@@ -1,5 +1,4 @@
-// The body of one message while it arrives. `discard` throws away what has not been read of it, so that the next message can be
-// read.
+// The body of one incoming message. `discard` skips its unread rest, so that the next message can be read.
 
 import { CairnError } from '../../base/errors.js';
 import type { HeldBytes } from '../flow/held-bytes.js';
@@ -7,7 +6,6 @@ import { RunList } from '../flow/run-list.js';
 import type { SocketReader } from './socket-reader.js';
 
 export class MessageBody {
-  /** Bytes that have not been read. */
   remaining: number;
   readonly #reader: SocketReader;
 
@@ -16,7 +14,7 @@ export class MessageBody {
     this.remaining = bytes;
   }
 
-  /** The next bytes as they come, at most `bytesMax` of them. */
+  /** Yields up to `bytesMax` bytes as they arrive. */
   async *pieces(bytesMax = this.remaining): AsyncGenerator<Buffer, void> {
     for await (const piece of this.#reader.pieces(Math.min(bytesMax, this.remaining))) {
       this.remaining -= piece.length;
@@ -24,9 +22,10 @@ export class MessageBody {
     }
   }
 
-  /** The next bytes together, charged to `held` as they come. `invalid_argument` when fewer remain. */
-  async gather(bytes: number, held: HeldBytes): Promise<Buffer> {
-    if (bytes > this.remaining) throw new CairnError('invalid_argument', 'the body ends before what it announces');
+  /** Reads exactly `bytes` into one buffer, charged to `held`. Throws `invalid_argument` if fewer remain. */
+  async read(bytes: number, held: HeldBytes): Promise<Buffer> {
+    if (bytes > this.remaining)
+      throw new CairnError('invalid_argument', 'the body is shorter than its declared content');
     const pieces = new RunList();
     for await (const piece of this.pieces(bytes)) {
       held.take(piece.length);

@@ -1,4 +1,4 @@
-// The messages of LMOF by number and by name. Every request has one response, which has the next number.
+// The LMOF message types. A response's type is that of its request plus one.
 
 export const messageTypes = {
   UPLOAD_REQUEST: 0x0001,
@@ -24,7 +24,7 @@ const actions = new Map<number, Action>(
   ),
 );
 
-/** What a message of this type asks for; undefined for a response, or an unknown type. */
+/** Returns undefined for a response type or an unknown type. */
 export function actionOf(type: number): Action | undefined {
   return actions.get(type);
 }

@@ -1,7 +1,6 @@
-// Reads the bytes of a connection as they are asked for. Only the stream's own buffer is read ahead, so TCP itself holds up
-// the peer. A connection has one reader, and a reader does one read at a time.
-//
-// A peer that has begun to send something must go on: at least `lmofProgressBytesMin` in each `lmofProgressMillisecondsMax`.
+// Pull-based reads from a connection. Only the stream's own buffer reads ahead, so TCP applies backpressure to the
+// peer. A connection has one reader, and reads must not overlap. Within a message, the peer must send at least
+// `lmofProgressBytesMin` every `lmofProgressMillisecondsMax`.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
@@ -30,7 +29,7 @@ export class SocketReader {
     });
   }
 
-  /** So many bytes. Before the first of them: `idle` when it does not come in time, undefined at the end or after `stop`. */
+  /** Reads exactly `bytes`. Before the first byte, returns `idle` on timeout, and undefined at EOF or after `stop`. */
   async read(bytes: number, idleMilliseconds: number): Promise<Buffer | 'idle' | undefined> {
     const first = await this.#piece(bytes, idleMilliseconds, () => this.#ended || this.#stopped);
     if (first === undefined) return undefined;
@@ -40,7 +39,7 @@ export class SocketReader {
     return Buffer.concat(pieces, bytes);
   }
 
-  /** Exactly so many bytes, as they come. `canceled` when the peer ends before the last, `timeout` when it is too slow. */
+  /** Yields exactly `bytes` as they arrive. Throws `canceled` on early EOF, and `timeout` if the peer is too slow. */
   async *pieces(bytes: number): AsyncGenerator<Buffer, void> {
     let remaining = bytes;
     let owed = 0;
@@ -51,9 +50,9 @@ export class SocketReader {
         deadline = this.#clock.monotonic() + limits.lmofProgressMillisecondsMax;
       }
       const piece = await this.#piece(remaining, deadline - this.#clock.monotonic());
-      if (piece === 'late') throw new CairnError('timeout', 'the peer sends too slowly');
+      if (piece === 'late') throw new CairnError('timeout', 'the peer is sending too slowly');
       if (piece === undefined) {
-        throw new CairnError('canceled', 'the connection ended inside a message', { cause: this.#failure });
+        throw new CairnError('canceled', 'the connection closed in the middle of a message', { cause: this.#failure });
       }
       remaining -= piece.length;
       owed -= piece.length;
@@ -61,14 +60,14 @@ export class SocketReader {
     }
   }
 
-  /** Makes `read` answer as if the peer had ended, unless the first byte has come. */
+  /** Makes `read` behave as at EOF, unless its first byte has arrived. */
   stop(): void {
     this.#stopped = true;
     this.#wake();
   }
 
-  /** Reads and throws away what the peer still sends. Destroys the connection when that exceeds the bounds of `linger`. */
-  leave(): void {
+  /** Lingering close: discards further input, and destroys the connection if that exceeds the limits of `linger`. */
+  lingerClose(): void {
     if (this.#ended) return;
     let received = 0;
     this.#stream.off('readable', this.#onReadable).on('data', (piece: Buffer) => {
@@ -87,7 +86,7 @@ export class SocketReader {
     this.#wake();
   }
 
-  /** Waits for bytes, and takes at most `bytesMax` of them. `late` when none came in time, undefined at the end. */
+  /** Waits for data and returns at most `bytesMax` bytes; `late` on timeout, undefined at EOF. */
   async #piece(
     bytesMax: number,
     milliseconds: number,
@@ -100,7 +99,7 @@ export class SocketReader {
     });
     try {
       for (;;) {
-        // `read(0)` asks for more without taking any.
+        // `read(0)` triggers a refill without consuming anything.
         if (this.#stream.readableLength === 0) this.#stream.read(0);
         const bytes = Math.min(this.#stream.readableLength, bytesMax);
         if (bytes > 0) return this.#stream.read(bytes) as Buffer;

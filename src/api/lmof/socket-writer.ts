@@ -1,6 +1,5 @@
-// Writes messages to a connection. The parts of a message go out together, so messages of several answers may follow one another
-// in any order, but never mix. `write` waits while the peer does not read. When the peer reads nothing for
-// `stalledBodyMillisecondsMax`, the connection is destroyed.
+// Writes messages to a connection, with backpressure. The buffers of one message are never interleaved with those of
+// another. If the peer stalls for `stalledBodyMillisecondsMax`, the connection is destroyed.
 
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../../base/clock.js';
@@ -10,7 +9,7 @@ import { limits } from '../../base/limits.js';
 export class SocketWriter {
   readonly #stream: Duplex;
   readonly #clock: Clock;
-  /** Set while the peer is behind. */
+  /** Set while waiting for the stream to drain. */
   #drained: Promise<void> | undefined;
 
   constructor(stream: Duplex, clock: Clock) {
@@ -18,7 +17,7 @@ export class SocketWriter {
     this.#clock = clock;
   }
 
-  /** Resolves when there is room for more. `canceled` when the connection is gone. */
+  /** Resolves when the stream can take more. Throws `canceled` if the connection is closed. */
   async write(parts: readonly Uint8Array[]): Promise<void> {
     if (!this.#stream.writable) throw gone();
     this.#stream.cork();
@@ -45,5 +44,5 @@ export class SocketWriter {
 }
 
 function gone(): CairnError {
-  return new CairnError('canceled', 'the connection is gone');
+  return new CairnError('canceled', 'the connection is closed');
 }

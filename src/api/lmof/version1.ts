@@ -1,6 +1,6 @@
-// LMOF version 1: JSON bodies, `{type, request_id, data}`, with the bytes of files in Base64. A body is held whole, so it is
-// bounded; larger files go by version 2, or over HTTP. Request ids are 64-bit numbers: they are written with all their
-// digits, and read from the header, since JSON parsers round them.
+// LMOF version 1: JSON bodies `{type, request_id, data}`, with file content in base64. Bodies are buffered whole, so
+// larger files need version 2 or HTTP. The 64-bit request id is written with all its digits, and is read from the
+// header, because JSON parsers round it.
 
 import { type TSchema, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
@@ -11,7 +11,7 @@ import type { HeldBytes } from '../flow/held-bytes.js';
 import { countJsonFields } from '../flow/message-cost.js';
 import type { Codec } from './codec.js';
 import { encodeHeader } from './header.js';
-import type { AnyRequest, DownloadAnswer } from './lmof-messages.js';
+import type { AnyRequest, DownloadResponse } from './lmof-messages.js';
 import { type Action, messageTypes, responseName } from './message-types.js';
 
 const wholeNumber = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
@@ -50,11 +50,11 @@ export const version1: Codec = {
   version: 1,
   bodyBytesMax: (action) => (action === 'UPLOAD' ? limits.lmofJsonBytesMax : limits.lmofMetadataBytesMax),
   async read(action, requestId, body, held) {
-    const bytes = await body.gather(body.remaining, held);
+    const bytes = await body.read(body.remaining, held);
     return { action, request: requestOf(action, dataOf(action, requestId, bytes)) } as AnyRequest;
   },
-  async *answer(requestId, { action, answer }, held) {
-    const data = action === 'DOWNLOAD' ? await withContent(answer, held) : answer;
+  async *respond(requestId, { action, response }, held) {
+    const data = action === 'DOWNLOAD' ? await withContent(response, held) : response;
     yield message(messageTypes[responseName(action)], requestId, `"data":${JSON.stringify(data)}`);
   },
   fail(requestId, { type, action }, failure) {
@@ -69,20 +69,20 @@ function message(type: number, requestId: bigint, fields: string): readonly Uint
   return [encodeHeader({ version: 1, type, length: BigInt(body.length), requestId }), body];
 }
 
-/** The `data` of a request. Its `type` and `request_id`, where it has them, must be those of its header. */
+/** Returns a request's `data`. Its `type` and `request_id`, if present, must match the header. */
 function dataOf(action: Action, requestId: bigint, bytes: Buffer): unknown {
   if (countJsonFields(bytes, limits.lmofFieldsCountMax) > limits.lmofFieldsCountMax) {
-    throw new CairnError('too_large', `a body has at most ${limits.lmofFieldsCountMax} values`);
+    throw new CairnError('too_large', `a body must have at most ${limits.lmofFieldsCountMax} values`);
   }
   const body = parseJson(bytes);
-  if (typeof body !== 'object' || body === null) throw invalid('a body is a JSON object');
+  if (typeof body !== 'object' || body === null) throw invalid('the body must be a JSON object');
   const { type, request_id: id, data } = body as Readonly<Record<string, unknown>>;
   if (type !== undefined && type !== `${action}_REQUEST`) {
-    throw invalid(`the header says ${action}_REQUEST, the body says ${JSON.stringify(type).slice(0, 64)}`);
+    throw invalid(`the header's type is ${action}_REQUEST, but the body's is ${JSON.stringify(type).slice(0, 64)}`);
   }
-  // The JSON parser rounds a long number, so the id of the header is rounded likewise.
+  // The JSON parser rounds large numbers, so round the header's id the same way.
   const isSame = id === undefined || (typeof id === 'number' ? id === Number(requestId) : id === `${requestId}`);
-  if (!isSame) throw invalid(`the header's request id is ${requestId}, the body's is another`);
+  if (!isSame) throw invalid(`the body's request_id differs from the header's, ${requestId}`);
   return data ?? {};
 }
 
@@ -91,7 +91,7 @@ function parseJson(bytes: Buffer): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (cause) {
-    throw new CairnError('invalid_argument', 'the body is not JSON in UTF-8', { cause });
+    throw new CairnError('invalid_argument', 'the body is not valid UTF-8 JSON', { cause });
   }
 }
 
@@ -99,14 +99,14 @@ function requestOf(action: Action, data: unknown): unknown {
   const schema = schemas[action];
   if (!Value.Check(schema, data)) {
     const first = Value.Errors(schema, data).First();
-    throw invalid(`data${first?.path.replaceAll('/', '.') ?? ''}: ${first?.message ?? 'is not what it should be'}`);
+    throw invalid(`data${first?.path.replaceAll('/', '.') ?? ''}: ${first?.message ?? 'invalid value'}`);
   }
   if (action !== 'UPLOAD') return data;
   const { file_content: text, ...rest } = data as { file_content: string };
   return { ...rest, isSizeExact: false, content: contentOf(text) };
 }
 
-/** Node's decoder skips characters that are not Base64 instead of failing, so the length tells whether there were any. */
+/** Node's decoder silently skips invalid characters, so detect them by the decoded length. */
 function contentOf(text: string): Buffer {
   const content = Buffer.from(text, 'base64');
   const unpadded = text.replace(/={1,2}$/, '');
@@ -114,11 +114,11 @@ function contentOf(text: string): Buffer {
   return content;
 }
 
-async function withContent({ content, ...rest }: DownloadAnswer, held: HeldBytes): Promise<object> {
+async function withContent({ content, ...rest }: DownloadResponse, held: HeldBytes): Promise<object> {
   if (rest.length > limits.lmofJsonContentBytesMax) {
     throw new CairnError(
       'too_large',
-      `version 1 sends at most ${limits.lmofJsonContentBytesMax} bytes at once: give offset and length, or use version 2`,
+      `version 1 sends at most ${limits.lmofJsonContentBytesMax} bytes per response: set offset and length, or use version 2`,
     );
   }
   held.take(rest.length);

@@ -1,6 +1,5 @@
-// LMOF version 2: a body is the length of a Protocol Buffers message (u32, big-endian), the message, and then the bytes of a
-// file, where there are some. A file is never held whole: uploads are read as the store takes them, and downloads go out in
-// parts, between which answers to other requests may come.
+// LMOF version 2: a body is a length (u32, big-endian), a Protocol Buffers message of that length, and any file
+// content. Files are streamed, and a download is split into messages that may interleave with other responses.
 
 import {
   create,
@@ -25,7 +24,7 @@ import {
 } from '../../gen/cairn/lmof/v2/lmof_pb.js';
 import type { Codec } from './codec.js';
 import { encodeHeader } from './header.js';
-import type { AnyAnswer, AnyRequest, DownloadAnswer } from './lmof-messages.js';
+import type { AnyRequest, AnyResponse, DownloadResponse } from './lmof-messages.js';
 import type { MessageBody } from './message-body.js';
 import { type Action, messageTypes, responseName } from './message-types.js';
 
@@ -35,17 +34,20 @@ export const version2: Codec = {
   version: 2,
   bodyBytesMax: (action) => lengthBytes + limits.lmofMetadataBytesMax + (action === 'UPLOAD' ? limits.blobBytesMax : 0),
   async read(action, _requestId, body, held) {
-    const length = (await body.gather(lengthBytes, held)).readUInt32BE();
+    const length = (await body.read(lengthBytes, held)).readUInt32BE();
     if (length > limits.lmofMetadataBytesMax) {
-      throw new CairnError('too_large', `a message has at most ${limits.lmofMetadataBytesMax} bytes, not ${length}`);
+      throw new CairnError(
+        'too_large',
+        `a message must be at most ${limits.lmofMetadataBytesMax} bytes, got ${length}`,
+      );
     }
-    const message = await body.gather(length, held);
-    if (action !== 'UPLOAD' && body.remaining > 0) throw invalid('bytes follow a message that has none');
+    const message = await body.read(length, held);
+    if (action !== 'UPLOAD' && body.remaining > 0) throw invalid('unexpected bytes after the message');
     return readers[action](message, body);
   },
-  async *answer(requestId, answer) {
-    if (answer.action === 'DOWNLOAD') yield* parts(requestId, answer.answer);
-    else yield respond(requestId, answer.action, outcomeOf(answer));
+  async *respond(requestId, response) {
+    if (response.action === 'DOWNLOAD') yield* parts(requestId, response.response);
+    else yield respond(requestId, response.action, outcomeOf(response));
   },
   fail(requestId, { type, action }, failure) {
     const outcome = { case: 'failure', value: { ...failure, details: { ...failure.details } } } as const;
@@ -59,7 +61,7 @@ const readers: Record<Action, (bytes: Buffer, body: MessageBody) => AnyRequest> 
   UPLOAD(bytes, body) {
     const { fileName, fileSize, contentType, ifExists } = decode(UploadRequestSchema, bytes);
     if (fileSize !== BigInt(body.remaining)) {
-      throw invalid(`file_size says ${fileSize} bytes, and ${body.remaining} follow`);
+      throw invalid(`file_size is ${fileSize}, but ${body.remaining} bytes follow`);
     }
     return {
       action: 'UPLOAD',
@@ -105,21 +107,24 @@ function decode<Desc extends DescMessage>(schema: Desc, bytes: Uint8Array): Mess
   try {
     return fromBinary(schema, bytes, { readUnknownFields: false });
   } catch (cause) {
-    throw new CairnError('invalid_argument', `the body is no ${schema.name}`, { cause });
+    throw new CairnError('invalid_argument', `the body is not a valid ${schema.name}`, { cause });
   }
 }
 
-/** No file is as long as the largest safe integer, so that one stands for every larger value. */
+/** Clamps to the largest safe integer, which exceeds any file's size. */
 function safeNumber(value: bigint): number {
   return value > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(value);
 }
 
-/** The messages have the same fields as the answers, so the answers are read as the JSON of the messages. */
-function outcomeOf({ action, answer }: Exclude<AnyAnswer, { action: 'DOWNLOAD' }>): Outcome {
-  return fromJson(ResponseSchema, { [action.toLowerCase()]: answer } as unknown as JsonObject).outcome as Outcome;
+/** The responses have the same fields as the protobuf messages, so they can be parsed as protobuf JSON. */
+function outcomeOf({ action, response }: Exclude<AnyResponse, { action: 'DOWNLOAD' }>): Outcome {
+  return fromJson(ResponseSchema, { [action.toLowerCase()]: response } as unknown as JsonObject).outcome as Outcome;
 }
 
-async function* parts(requestId: bigint, { content, ...file }: DownloadAnswer): AsyncGenerator<readonly Uint8Array[]> {
+async function* parts(
+  requestId: bigint,
+  { content, ...file }: DownloadResponse,
+): AsyncGenerator<readonly Uint8Array[]> {
   const end = file.offset + file.length;
   let offset = file.offset;
   const part = (bytes: Uint8Array) => {

@@ -1,5 +1,5 @@
-// Counts all calls, and all that they ask of the store, at the price of a few additions. prom-client joins and hashes the labels at
-// every count, which took longer than reading a small blob. Here that is done when somebody asks for the metrics.
+// Low-overhead counters and histograms for calls and store operations. prom-client joins and hashes the labels on every
+// update, which costs more than reading a small blob. These tallies defer that work to the scrape.
 
 import type { MetricObject } from 'prom-client';
 import type { StoreOperation } from '../../store/cas/metered-store.js';
@@ -8,13 +8,13 @@ import type { Call } from '../common/call-log.js';
 interface Value {
   readonly labels: Readonly<Record<string, string | number>>;
   readonly value: number;
-  /** Of the values of a histogram, whose names are not that of the metric. */
+  /** For histogram series, whose names add a suffix to the metric's. */
   readonly metricName?: string;
 }
 
-/** A metric as prom-client has it when it adds up those of several threads. */
+/** Builds a metric in the form that prom-client's aggregator takes. */
 function metric(type: 'counter' | 'histogram', name: string, help: string, values: readonly Value[]): MetricObject {
-  // Its types have a number for the type, and a function that plain data does not have.
+  // prom-client's typings declare a numeric `type` and a function that plain data lacks.
   return { name, help, type, values, aggregator: 'sum' } as unknown as MetricObject;
 }
 
@@ -22,7 +22,7 @@ function metric(type: 'counter' | 'histogram', name: string, help: string, value
 const durationBounds = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 120];
 
 class Durations {
-  /** How many lie between each bound and the one before it. The last are above all bounds. */
+  /** Non-cumulative counts per bucket. The last is the overflow bucket. */
   readonly #counts: number[] = new Array(durationBounds.length + 1).fill(0);
   #seconds = 0;
 
@@ -46,7 +46,7 @@ class Durations {
   }
 }
 
-/** Something for each pair of labels that occurs. */
+/** One value per pair of labels, created on first use. */
 class ByLabels<T> {
   readonly #rows = new Map<string, Map<string, T>>();
 
@@ -99,7 +99,7 @@ export class CallTallies {
       metric(
         'counter',
         'cairn_calls_total',
-        'Finished calls by protocol, method and code.',
+        'Completed requests, by protocol, method and result code.',
         this.#calls.values(({ codes }, protocol, method) =>
           [...codes].map(([code, value]) => ({ labels: { protocol, method, code }, value })),
         ),
@@ -107,7 +107,7 @@ export class CallTallies {
       metric(
         'counter',
         'cairn_call_bytes_total',
-        'Bytes of request bodies (in) and answer bodies (out).',
+        'Bytes in request bodies (direction in) and response bodies (direction out), by protocol and method.',
         this.#calls.values(({ bytesIn, bytesOut }, protocol, method) => [
           { labels: { protocol, method, direction: 'in' }, value: bytesIn },
           { labels: { protocol, method, direction: 'out' }, value: bytesOut },
@@ -116,7 +116,7 @@ export class CallTallies {
       metric(
         'histogram',
         seconds,
-        'Time from a request to the end of its answer.',
+        'Request latency in seconds, from receiving the request to the end of the response, by protocol and method.',
         this.#calls.values(({ durations }, protocol, method) => durations.values(seconds, { protocol, method })),
       ),
     ];
@@ -141,13 +141,13 @@ export class OperationTallies {
       metric(
         'histogram',
         seconds,
-        'Time of the store by operation and outcome; a write waits for its source.',
+        'Latency of blob store operations in seconds, by operation and outcome. A write includes the time spent waiting for its data.',
         this.#operations.values((durations, operation, outcome) => durations.values(seconds, { operation, outcome })),
       ),
       metric(
         'counter',
         'cairn_blob_lookups_total',
-        'Blobs that were looked for, to read them or to know whether they are there, by outcome: hit or miss.',
+        'Blob lookups for reads and existence checks, by outcome (hit or miss).',
         [
           { labels: { outcome: 'hit' }, value: this.#found },
           { labels: { outcome: 'miss' }, value: this.#missing },

@@ -1,5 +1,4 @@
-// What can be counted about a server, in Prometheus' text form. Each server has its own registry, so that several live in one
-// process without mixing.
+// A server's Prometheus metrics. Each server has its own registry, so that several can run in one process.
 
 import {
   AggregatorRegistry,
@@ -20,48 +19,44 @@ import type { Call } from '../common/call-log.js';
 import { CallTallies, OperationTallies } from './counters.js';
 
 export interface MetricsDeps {
-  /** Connections open now. */
   connections(): number;
-  /** What exists once in a server; undefined in all threads but its main one. */
+  /** The sources of server-wide metrics. Set only on the main thread. */
   readonly once?: {
     usage(): Promise<StoreUsage>;
-    /** What the look at old blobs has found; undefined where nobody looks. */
+    /** Undefined if there is no scrubber. */
     readonly scrub?: (() => ScrubState) | undefined;
-    /** How far the metadata and an object store differ; undefined where blobs are elsewhere. */
+    /** The mismatches between the metadata and the bucket. Undefined without a bucket. */
     readonly difference?: (() => { readonly forgotten: number; readonly missing: number }) | undefined;
-    /** How often the cache on the disk had what was read of an object store; undefined where blobs are elsewhere. */
+    /** The hits and misses of the bucket's local read cache. Undefined without a bucket. */
     readonly cacheReads?: (() => { readonly hits: number; readonly misses: number }) | undefined;
     health(): Promise<HealthReport>;
-    /** Whether it takes no writes, as on a full disk. */
     isReadOnly(): boolean;
-    /** What the disk of the data directory has left; undefined where there is none. */
+    /** Undefined without a data directory. */
     readonly freeBytes?: (() => Promise<number>) | undefined;
-    /** Unknown transport tokens that were presented and ignored since the start. */
     ignoredTokens(): number;
-    /** Worker threads that have died since the start. */
     workerDeaths(): number;
-    /** What the other threads have counted, to be added. */
+    /** The metrics of the other threads, which are added to these. */
     others?(): Promise<readonly Snapshot[]>;
   };
 }
 
-/** All that was counted, as plain data. */
+/** One thread's metrics as plain data. */
 export type Snapshot = readonly MetricObject[];
 
-/** Connections that were open on all threads together. */
+/** The number of open connections over all threads. */
 export function connectionsIn(snapshots: readonly Snapshot[]): number {
   const gauges = snapshots.flat().filter(({ name }) => name === connectionsName);
   const values = gauges.flatMap((gauge) => (gauge as MetricObjectWithValues<MetricValue<string>>).values);
   return values.reduce((sum, { value }) => sum + value, 0);
 }
 
-/** The counters and histograms of these snapshots added up, without the gauges. */
+/** Sums the counters and histograms of the snapshots, and drops the gauges. */
 export async function sumOfCounters(snapshots: readonly Snapshot[]): Promise<Snapshot> {
   const counters = snapshots.map((snapshot) => snapshot.filter(({ type }) => String(type) !== 'gauge'));
   return AggregatorRegistry.aggregate(counters).getMetricsAsJSON();
 }
 
-/** What somebody looked for under a key that a build tool has chosen. */
+/** A build tool's lookup of a cache key. */
 export interface KeyLookup {
   readonly namespace: string;
   readonly isHit: boolean;
@@ -81,7 +76,7 @@ const connectionsName = 'cairn_connections';
 export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const registry = new Registry();
   const registers = [registry];
-  // Of the process as a whole: memory, CPU, garbage collection and the lag of the event loop.
+  // Process-wide metrics: memory, CPU, JavaScript garbage collection and event loop lag.
   const ofProcess = new Registry();
   if (once !== undefined) collectDefaultMetrics({ register: ofProcess });
 
@@ -89,12 +84,12 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   const operations = new OperationTallies();
   const keyLookups = new Counter({
     name: 'cairn_key_lookups_total',
-    help: 'Keys that build tools looked for, by namespace and outcome: hit or miss.',
+    help: 'Cache key lookups by build tools, by namespace and outcome (hit or miss).',
     labelNames: ['namespace', 'outcome'],
     registers,
   });
   const namespaces = new Set<string>();
-  /** Read anew for each answer. */
+  /** A gauge that is read on every scrape. */
   const gauge = (name: string, help: string, read: () => number | Promise<number>) =>
     new Gauge({
       ...{ name, help, registers },
@@ -105,25 +100,29 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
   gauge(connectionsName, 'Open client connections.', connections);
   if (once !== undefined) {
     const { freeBytes, scrub, cacheReads, difference } = once;
-    gauge('cairn_store_blobs', 'Blobs in the store.', async () => (await once.usage()).blobs);
-    gauge('cairn_store_bytes', 'Sum of the sizes of all blobs.', async () => (await once.usage()).bytes);
-    gauge('cairn_read_only', '1 while the server takes no writes, as on a full disk.', () => Number(once.isReadOnly()));
+    gauge('cairn_store_blobs', 'Number of blobs in the store.', async () => (await once.usage()).blobs);
+    gauge('cairn_store_bytes', 'Total size of all blobs in bytes.', async () => (await once.usage()).bytes);
+    gauge(
+      'cairn_read_only',
+      '1 while the server rejects writes, for example because its disk is full; otherwise 0.',
+      () => Number(once.isReadOnly()),
+    );
     addHealthGauges(registry, once.health);
     if (freeBytes !== undefined) {
-      gauge('cairn_disk_free_bytes', 'What the disk of the data directory has left.', freeBytes);
+      gauge('cairn_disk_free_bytes', 'Free space in bytes on the disk that holds the data directory.', freeBytes);
     }
     if (scrub !== undefined) {
-      const damaged = 'Blobs that are damaged, and missing until they are stored again.';
+      const damaged = 'Blobs found to be damaged. They count as missing until they are stored again.';
       gauge('cairn_store_damaged_blobs', damaged, () => scrub().damaged);
-      const unreadable = 'Blobs that the disk could not read when they were last checked.';
+      const unreadable = 'Blobs that could not be read from the disk when they were last scrubbed.';
       gauge('cairn_store_unreadable_blobs', unreadable, () => scrub().unreadable);
-      const checked = 'Unix time since which all blobs have been checked; 0 before the first round is over.';
+      const checked = 'Unix time since which every blob has been scrubbed; 0 until the first full pass completes.';
       gauge('cairn_store_checked_timestamp_seconds', checked, () => scrub().checkedSince / 1000);
     }
     if (cacheReads !== undefined) {
       new Counter({
         name: 'cairn_bucket_cache_reads_total',
-        help: 'Reads of objects, by whether the cache on the disk had them: hit or miss.',
+        help: 'Reads of bucket objects, by outcome in the local disk cache (hit or miss).',
         labelNames: ['outcome'],
         registers,
         collect() {
@@ -135,9 +134,9 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
       });
     }
     if (difference !== undefined) {
-      const forgotten = 'Objects in the bucket that the metadata has forgotten.';
+      const forgotten = 'Objects in the bucket that are unknown to the metadata, as after restoring older metadata.';
       gauge('cairn_bucket_forgotten_objects', forgotten, () => difference().forgotten);
-      const missing = 'Objects that the metadata names, and that are not in the bucket.';
+      const missing = 'Objects that the metadata references but that are missing from the bucket.';
       gauge('cairn_bucket_missing_objects', missing, () => difference().missing);
     }
     new Counter({
@@ -149,7 +148,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
         this.inc(once.workerDeaths());
       },
     });
-    const ignored = 'Unknown transport tokens that were presented and ignored.';
+    const ignored = 'Unknown transport tokens that clients presented and the server ignored, since it started.';
     gauge('cairn_transport_tokens_ignored', ignored, () => once.ignoredTokens());
   }
 
@@ -163,7 +162,7 @@ export function createMetrics({ connections, once }: MetricsDeps): Metrics {
     observeCall: (call) => calls.observe(call),
     observeStore: (operation) => operations.observe(operation),
     observeLookup({ namespace, isHit }) {
-      // Clients choose namespaces, and each that is counted by itself stays in memory.
+      // Clients choose namespaces, so cap the label's cardinality.
       const hasSpace =
         namespaces.size < limits.namespacesCountedMax && namespace.length <= limits.countedNamespaceCharactersMax;
       const isNamed = namespaces.has(namespace) || hasSpace;
@@ -190,7 +189,7 @@ function addHealthGauges(registry: Registry, read: () => Promise<HealthReport>):
   };
   new Gauge({
     name: 'cairn_health',
-    help: 'The state of each part: 0 ok, 1 degraded, 2 unknown, 3 failing.',
+    help: 'Health of each component (label part): 0 ok, 1 degraded, 2 unknown, 3 failing.',
     labelNames: ['part'],
     registers: [registry],
     async collect() {
@@ -201,7 +200,7 @@ function addHealthGauges(registry: Registry, read: () => Promise<HealthReport>):
   });
   new Gauge({
     name: 'cairn_health_condition',
-    help: '1 for each condition that is not ok. The node is empty for a condition of the whole cluster.',
+    help: '1 for each active health condition. The node label is empty for a cluster-wide condition.',
     labelNames: ['part', 'code', 'state', 'node'],
     registers: [registry],
     async collect() {

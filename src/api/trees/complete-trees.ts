@@ -1,29 +1,28 @@
-// Remembers trees that were found complete. A stored blob stays until it is deleted, through whichever face. So a complete
-// tree stays complete as long as the store has lost no blob since the check of the tree began. Every later question about the
-// tree, as each sync of an unchanged directory asks, then has an exact answer at once.
+// Caches which trees are complete, so that syncing an unchanged directory needs no tree walk. A tree stays complete as
+// long as the store has lost no blob since its check began, so any deletion clears the cache.
 
 import type { StatOptions } from '../../base/blob-store.js';
 import { type BlobHash, hashKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 
 export class CompleteTrees {
-  /** Keys of the roots, in the order in which their trees were found complete. */
+  /** Root keys in insertion order, for FIFO eviction. */
   readonly #complete = new Set<string>();
   #deletedCount: number;
 
-  /** `deletedCount` changes with every blob that the store loses, at the latest when the blob can no longer be seen. */
+  /** `deletedCount` must change whenever the store loses a blob, no later than the blob becomes invisible. */
   constructor(private readonly deletedCount: () => number) {
     this.#deletedCount = deletedCount();
   }
 
-  /** Whether the tree is complete; with `kept`, without parts. Calls `look` to find out when it is not known. */
-  async isComplete(root: BlobHash, look: () => Promise<boolean>, { intent }: StatOptions = {}): Promise<boolean> {
+  /** Calls `check` on a cache miss. Intent `keep`, which also requires standalone blobs, is cached separately. */
+  async isComplete(root: BlobHash, check: () => Promise<boolean>, { intent }: StatOptions = {}): Promise<boolean> {
     const before = this.deletedCount();
     if (before !== this.#deletedCount) this.#complete.clear();
     this.#deletedCount = before;
     const key = `${intent === 'keep' ? 'kept' : ''}${hashKey(root)}`;
     if (this.#complete.has(key)) return true;
-    if (!(await look())) return false;
+    if (!(await check())) return false;
     if (this.deletedCount() === before) this.#add(key);
     return true;
   }

@@ -1,5 +1,4 @@
-// Which blobs of a tree are not in the store, found by walking its nodes and asking for its files in slices, so that a large
-// tree never holds the event loop.
+// Finds the missing blobs of a tree. Files are looked up in batches, so a large tree does not block the event loop.
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { BlobStore, StatOptions } from '../../base/blob-store.js';
@@ -15,9 +14,8 @@ export interface MissingTreeBlobsOptions extends StatOptions {
 }
 
 /**
- * Yields missing nodes and files as they are found, damaged ones included; a digest may come more than once. A file also counts
- * as missing when the blob with its hash has another size. `not_found` when the root is missing, `invalid_argument` when the
- * tree breaks a rule, `canceled` when the signal has aborted.
+ * Yields missing or damaged nodes and files, possibly more than once. A file whose blob has another size counts as
+ * missing. Throws `not_found` if the root is missing, `invalid_argument` for an invalid tree, and `canceled` on abort.
  */
 export async function* missingTreeBlobs(
   store: BlobStore,

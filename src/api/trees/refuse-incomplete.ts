@@ -1,4 +1,4 @@
-// Refuses trees that lack a blob, before something is stored that needs them.
+// Rejects an incomplete tree before a GC root that references it is committed.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import { type BlobHash, formatHash } from '../../base/digest.js';
@@ -11,17 +11,17 @@ export interface TreeCheckDeps {
   readonly completeTrees?: CompleteTrees | undefined;
 }
 
-/** `failed_precondition` unless every blob of the tree is here. */
+/** Throws `failed_precondition` unless every blob of the tree is present. */
 export async function refuseIncomplete(
   { store, completeTrees }: TreeCheckDeps,
   tree: BlobHash,
   signal: AbortSignal,
 ): Promise<void> {
-  const look = async () => {
+  const check = async () => {
     for await (const { hash } of missingTreeBlobs(store, tree, { signal, intent: 'hold' })) {
-      throw new CairnError('failed_precondition', `the tree is not complete: its blob ${formatHash(hash)} is missing`);
+      throw new CairnError('failed_precondition', `the tree is incomplete: blob ${formatHash(hash)} is missing`);
     }
     return true;
   };
-  await (completeTrees === undefined ? look() : completeTrees.isComplete(tree, look));
+  await (completeTrees === undefined ? check() : completeTrees.isComplete(tree, check));
 }

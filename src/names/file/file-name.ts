@@ -6,7 +6,7 @@ import { limits } from '../../base/limits.js';
 
 /** Throws `invalid_argument` if the name is empty or too long, or contains NUL or an unpaired surrogate. */
 export function checkFileName(name: string): void {
-  if (name === '') throw refusal('file_name must not be empty', 'a file has a name');
+  if (name === '') throw refusal('file_name', 'file_name must not be empty');
   if (name.includes('\0')) throw refusal('file_name', 'file_name must not contain NUL');
   if (/\p{Cs}/u.test(name)) throw refusal('file_name', 'file_name must not contain unpaired surrogates');
   const bytes = Buffer.byteLength(name);

@@ -43,14 +43,14 @@ export class StaleKeyRecords {
     this.#cancel = clock.after(limits.staleKeyRecordsPauseMilliseconds, () => {
       const isDue =
         keyRecords.count > 0 && deletedCount() - this.#deletedAtLastScan > deletedFractionMin * keyRecords.count;
-      if (isDue) this.#scanning = this.look().catch(onFailed);
+      if (isDue) this.#scanning = this.scan().catch(onFailed);
       void this.#scanning.then(() => {
         if (!this.#isClosed) this.start();
       });
     });
   }
 
-  async look(): Promise<void> {
+  async scan(): Promise<void> {
     const { keyRecords, dropStale, deletedCount, clock } = this.#deps;
     const now = clock.now();
     const deletedBefore = now - limits.deletedKeyMilliseconds;

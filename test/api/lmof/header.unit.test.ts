@@ -10,7 +10,7 @@ describe('the header', () => {
     expect(decodeHeader(bytes)).toEqual(header);
   });
 
-  it('refuses bytes that begin no message', () => {
+  it('rejects a wrong magic number', () => {
     const bytes = Buffer.alloc(24, 'GET / HTTP/1.1\r\n');
     let code = 'accepted';
     try {

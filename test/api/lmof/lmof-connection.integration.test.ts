@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect as connectTcp, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { type LmofCall, LmofConnection } from '../../../src/api/lmof/lmof-connection.js';
-import type { AnyAnswer, AnyRequest } from '../../../src/api/lmof/lmof-messages.js';
+import type { AnyRequest, AnyResponse } from '../../../src/api/lmof/lmof-messages.js';
 import { type Action, messageTypes } from '../../../src/api/lmof/message-types.js';
 import { ByteBudget } from '../../../src/base/async/byte-budget.js';
 import { CairnError } from '../../../src/base/errors.js';
@@ -22,10 +22,10 @@ let budget: ByteBudget;
 let ended: Promise<void>;
 let connection: LmofConnection;
 let server: Server;
-/** Throws when the action is not for this peer. */
+/** Throws if the peer is not authorized for the action. */
 let admit: (action: Action) => void = () => {};
 
-async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Promise<AnyAnswer>): Promise<void> {
+async function connect(perform: (request: AnyRequest, signal: AbortSignal) => Promise<AnyResponse>): Promise<void> {
   clock = new ManualClock();
   calls = [];
   budget = new ByteBudget(limits.lmofHeldBytesMax);
@@ -55,7 +55,7 @@ afterEach(async () => {
 });
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
-const nothing = async (): Promise<AnyAnswer> => ({ action: 'DELETE', answer: {} });
+const nothing = async (): Promise<AnyResponse> => ({ action: 'DELETE', response: {} });
 const file = { file_id: 'f_000000000001', file_name: 'a', file_size: 10, offset: 0, length: 10 };
 
 async function* pieces(...texts: string[]): AsyncGenerator<Uint8Array> {
@@ -63,7 +63,7 @@ async function* pieces(...texts: string[]): AsyncGenerator<Uint8Array> {
 }
 
 describe('version 1', () => {
-  it('answers under the request id, with all its digits', async () => {
+  it('responds with the exact 64-bit request id', async () => {
     await connect(nothing);
     client.sendJson('DELETE', 18_446_744_073_709_551_615n, { file_id: 'f_1' });
     const { text } = await client.receiveJson();
@@ -79,7 +79,7 @@ describe('version 1', () => {
     ['an id in words', '{"request_id":"seven","data":{"file_id":"f"}}'],
     ['no data', '{}'],
     ['a number for a name', '{"data":{"file_id":7}}'],
-  ])('refuses %s, and goes on', async (_name, body) => {
+  ])('rejects %s, and continues', async (_name, body) => {
     await connect(nothing);
     client.send(1, messageTypes.DELETE_REQUEST, 7n, Buffer.from(body, 'latin1'));
     expect(await client.receiveJson()).toMatchObject({ type: 'DELETE_RESPONSE', request_id: 7, code: 1001 });
@@ -88,11 +88,11 @@ describe('version 1', () => {
     await expect.poll(() => calls.map(({ code }) => code)).toEqual(['invalid_argument', 'ok']);
   });
 
-  it('carries content in Base64, and refuses what is none', async () => {
+  it('carries content in base64, and rejects invalid base64', async () => {
     const contents: string[] = [];
     await connect(async ({ request }) => {
       contents.push(`${(request as { content: unknown }).content}`);
-      return { action: 'DOWNLOAD', answer: { ...file, content: pieces('01234', '56789') } };
+      return { action: 'DOWNLOAD', response: { ...file, content: pieces('01234', '56789') } };
     });
     client.sendJson('UPLOAD', 1n, { file_name: 'a', file_size: 14, file_content: 'SGVsbG8gTHVtZW9GUw==' });
     expect(await client.receiveJson()).toMatchObject({ data: { file_content: 'MDEyMzQ1Njc4OQ==' } });
@@ -103,35 +103,35 @@ describe('version 1', () => {
     expect(contents).toEqual(['Hello LumeoFS']);
   });
 
-  it('sends in one answer what one request can bring', async () => {
+  it('can return in one response as much as one request can upload', async () => {
     const content = new Uint8Array((limits.lmofJsonBytesMax / 4) * 3 - 1024);
     await connect(async ({ request }) => {
       const length = (request as { content: Uint8Array }).content.length;
-      return { action: 'DOWNLOAD', answer: { ...file, length, content: pieces() } };
+      return { action: 'DOWNLOAD', response: { ...file, length, content: pieces() } };
     });
     client.sendJson('UPLOAD', 1n, { file_name: 'a', file_content: Buffer.from(content).toString('base64') });
     expect(await client.receiveJson()).toMatchObject({ data: { length: content.length } });
   });
 
-  it('does not hold a large file for an answer', async () => {
+  it('does not buffer a large file for a response', async () => {
     const length = limits.lmofJsonContentBytesMax + 1;
-    await connect(async () => ({ action: 'DOWNLOAD', answer: { ...file, length, content: pieces() } }));
+    await connect(async () => ({ action: 'DOWNLOAD', response: { ...file, length, content: pieces() } }));
     client.sendJson('DOWNLOAD', 1n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ type: 'DOWNLOAD_RESPONSE', code: 1001 });
   });
 });
 
 describe('version 2', () => {
-  const upload = async ({ request }: AnyRequest): Promise<AnyAnswer> => {
+  const upload = async ({ request }: AnyRequest): Promise<AnyResponse> => {
     let bytes = 0;
     for await (const piece of (request as { content: AsyncIterable<Uint8Array> }).content) bytes += piece.length;
     const { file_id, file_name } = file;
     const at = '2026-01-05T10:00:00Z';
     const rest = { version: 1, created_at: at, modified_at: at, chunks: [], chunk_count: 0 };
-    return { action: 'UPLOAD', answer: { file_id, file_name, file_size: bytes, ...rest } };
+    return { action: 'UPLOAD', response: { file_id, file_name, file_size: bytes, ...rest } };
   };
 
-  it('passes content on as it comes, without holding it', async () => {
+  it('streams content without buffering it', async () => {
     await connect(upload);
     const fileSize = BigInt(limits.lmofHeldBytesMax);
     const piece = Buffer.alloc(1 << 20);
@@ -144,7 +144,7 @@ describe('version 2', () => {
     expect(response.outcome).toMatchObject({ case: 'upload', value: { fileSize } });
   });
 
-  it('takes a size for an exact one', async () => {
+  it('treats file_size as exact', async () => {
     await connect(upload);
     for (const fileSize of [3n, 5n]) {
       client.sendMessage('UPLOAD', 1n, UploadRequestSchema, { fileName: 'a', fileSize }, Buffer.from('four'));
@@ -157,7 +157,7 @@ describe('version 2', () => {
     expect((await client.receiveMessage()).response.outcome).toMatchObject({ case: 'upload' });
   });
 
-  it('throws away what an upload that failed has left', async () => {
+  it('discards the rest of a failed upload', async () => {
     await connect(async () => {
       throw new CairnError('no_space', 'full');
     });
@@ -169,19 +169,19 @@ describe('version 2', () => {
     }
   });
 
-  it('sends a download in parts, with other answers between them', async () => {
+  it('sends a download in parts, interleaved with other responses', async () => {
     let open: () => void = () => {};
     const opened = new Promise<void>((resolve) => {
       open = resolve;
     });
     await connect(async ({ action }) => {
-      if (action === 'DELETE') return { action, answer: {} };
+      if (action === 'DELETE') return { action, response: {} };
       const slow = async function* () {
         yield Buffer.from('01234');
         await opened;
         yield Buffer.from('56789');
       };
-      return { action: 'DOWNLOAD', answer: { ...file, content: slow() } };
+      return { action: 'DOWNLOAD', response: { ...file, content: slow() } };
     });
     client.sendMessage('DOWNLOAD', 1n, DownloadRequestSchema, { fileId: 'f' });
     const first = await client.receiveMessage();
@@ -196,11 +196,11 @@ describe('version 2', () => {
   });
 
   it('sends one part of an empty file, and a failure in the middle', async () => {
-    const answers = [
+    const responses = [
       { ...file, file_size: 0, length: 0, content: pieces() },
       { ...file, content: pieces('01234') },
     ];
-    await connect(async () => ({ action: 'DOWNLOAD', answer: answers.shift()! }));
+    await connect(async () => ({ action: 'DOWNLOAD', response: responses.shift()! }));
     client.sendMessage('DOWNLOAD', 1n, DownloadRequestSchema, { fileId: 'f' });
     expect((await client.receiveMessage()).response.outcome.value).toMatchObject({ length: 0n, isLast: true });
     client.sendMessage('DOWNLOAD', 2n, DownloadRequestSchema, { fileId: 'f' });
@@ -210,7 +210,7 @@ describe('version 2', () => {
 });
 
 describe('a connection', () => {
-  it('ends after an unknown version, once its peer had time to say all it wanted', async () => {
+  it('closes on an unknown version, after letting the peer finish sending', async () => {
     await connect(nothing);
     client.send(3, messageTypes.LIST_REQUEST, 5n, Buffer.alloc(32 << 20));
     await new Promise((resolve) => client.stream.write('the end', resolve));
@@ -220,7 +220,7 @@ describe('a connection', () => {
     expect(clock.waiting).toBe(0);
   });
 
-  it('goes on after an unknown type, which is answered under its own number', async () => {
+  it('continues after an unknown type, and echoes it in the error', async () => {
     await connect(nothing);
     client.send(1, 0x7777, 5n, Buffer.from('{"whatever":1}'));
     client.sendJson('DELETE', 6n, { file_id: 'f' });
@@ -230,39 +230,39 @@ describe('a connection', () => {
     expect(await client.receiveJson()).toMatchObject({ request_id: 6, data: {} });
   });
 
-  it.each([1, 2])('refuses hostile lengths at once, in version %i', async (version) => {
+  it.each([1, 2])('rejects excessive lengths immediately, in version %i', async (version) => {
     await connect(nothing);
     client.send(version, messageTypes.DELETE_REQUEST, 5n, Buffer.alloc(0), 2n ** 64n - 1n);
     expect((await client.receive())?.header).toMatchObject({ type: messageTypes.DELETE_RESPONSE, requestId: 5n });
     expect(await client.receive()).toBeUndefined();
   });
 
-  it('ends when its peer is silent, unless it owes an answer', async () => {
-    let answer: () => void = () => {};
+  it('closes when the peer is idle, unless a response is pending', async () => {
+    let response: () => void = () => {};
     const asked = new Promise<void>((resolve) => {
-      answer = resolve;
+      response = resolve;
     });
     let isAsked = false;
     await connect(async () => {
       isAsked = true;
       await asked;
-      return { action: 'DELETE', answer: {} };
+      return { action: 'DELETE', response: {} };
     });
     client.sendJson('DELETE', 1n, { file_id: 'f' });
     await expect.poll(() => isAsked && clock.waiting).toBe(1);
     clock.advance(limits.lmofIdleMillisecondsMax);
     await turn();
-    answer();
+    response();
     expect(await client.receiveJson()).toMatchObject({ data: {} });
     clock.advance(limits.lmofIdleMillisecondsMax);
     expect(await client.receive()).toBeUndefined();
     await ended;
   });
 
-  it('asks who it is before it reads what they want', async () => {
+  it('authorizes a request before reading its body', async () => {
     await connect(nothing);
     admit = () => {
-      throw new CairnError('unauthenticated', 'who are you?');
+      throw new CairnError('unauthenticated', 'credentials required');
     };
     client.sendJson('UPLOAD', 1n, { file_name: 'a', file_content: '?' });
     expect(await client.receiveJson()).toMatchObject({ code: 5001, error: 'AUTHENTICATION_FAILED' });
@@ -271,14 +271,14 @@ describe('a connection', () => {
     expect(await client.receiveJson()).toMatchObject({ request_id: 2, data: {} });
   });
 
-  it('reads no more than so many requests ahead of its answers', async () => {
-    let underWay = 0;
+  it('limits the number of requests in flight', async () => {
+    let inFlight = 0;
     let most = 0;
     await connect(async () => {
-      most = Math.max(most, ++underWay);
+      most = Math.max(most, ++inFlight);
       await turn();
-      underWay--;
-      return { action: 'DELETE', answer: {} };
+      inFlight--;
+      return { action: 'DELETE', response: {} };
     });
     const count = 200;
     for (let id = 1; id <= count; id++) client.sendJson('DELETE', BigInt(id), { file_id: 'f' });
@@ -289,7 +289,7 @@ describe('a connection', () => {
     expect(most).toBeLessThanOrEqual(limits.lmofRequestsCountMax);
   });
 
-  it('refuses what would make the process hold too much', async () => {
+  it('rejects requests that exceed the memory budget', async () => {
     await connect(nothing);
     budget.take(limits.lmofHeldBytesMax);
     client.sendJson('DELETE', 1n, { file_id: 'f' });
@@ -299,7 +299,7 @@ describe('a connection', () => {
     expect(await client.receiveJson()).toMatchObject({ data: {} });
   });
 
-  it('tells those at work that the peer has left', async () => {
+  it('cancels in-flight requests when the peer disconnects', async () => {
     let signal: AbortSignal | undefined;
     await connect((_request, given) => {
       signal = given;
@@ -315,7 +315,7 @@ describe('a connection', () => {
     expect(calls.map(({ code }) => code)).toEqual(['canceled']);
   });
 
-  it('answers what it has read when it drains, and nothing else', async () => {
+  it('completes only the requests already read when it drains', async () => {
     await connect(nothing);
     client.sendJson('DELETE', 1n, { file_id: 'f' });
     expect(await client.receiveJson()).toMatchObject({ request_id: 1 });

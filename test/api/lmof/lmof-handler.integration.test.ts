@@ -39,7 +39,7 @@ let runs: Promise<void>[];
 async function serve(files: FileService, authorizer: Authorizer = openGate): Promise<void> {
   calls = [];
   runs = [];
-  const face = lmofHandler({
+  const handler = lmofHandler({
     files,
     cluster: cluster as unknown as Cluster,
     authorizer,
@@ -51,7 +51,7 @@ async function serve(files: FileService, authorizer: Authorizer = openGate): Pro
     onCall: (call) => calls.push(call),
   });
   server = createServer({ allowHalfOpen: true }, (socket) => {
-    const connection: LmofConnection = face(socket);
+    const connection: LmofConnection = handler(socket);
     runs.push(connection.run());
   });
   server.listen(0, '127.0.0.1');
@@ -83,7 +83,7 @@ describe('version 1', () => {
         data: {
           file_id: fileId,
           file_name: 'test.txt',
-          // What is stored, not what the sender counted.
+          // The stored size, not the size that the client declared.
           file_size: 13,
           chunks: [{ chunk_id: expect.stringMatching(/^c_[0-9a-f]{64}$/), size: 13, replicas }],
           chunk_count: 1,
@@ -113,7 +113,7 @@ describe('version 1', () => {
       expect(calls.slice(0, 5)).toMatchObject(Array(5).fill({ protocol: 'lmof', code: 'ok' }));
     }));
 
-  it('names what is wrong as the HTTP API does', () =>
+  it('reports the same errors as the HTTP API', () =>
     withFiles(async ({ files }) => {
       await serve(files);
       await files.upload('taken', Buffer.from('x'));
@@ -135,8 +135,8 @@ describe('version 1', () => {
       ] as const;
       for (const [action, data, code, details] of wrong) {
         client.sendJson(action, 1n, data);
-        const answer = await client.receiveJson();
-        expect(answer, JSON.stringify(data)).toMatchObject({ code, details: { ...details, timestamp: time } });
+        const response = await client.receiveJson();
+        expect(response, JSON.stringify(data)).toMatchObject({ code, details: { ...details, timestamp: time } });
       }
     }));
 });
@@ -185,7 +185,7 @@ describe('version 2', () => {
     }));
 });
 
-it('asks for credentials once, and holds calls to them', () =>
+it('authenticates once, and authorizes each call with those credentials', () =>
   withFiles(async ({ files }) => {
     const authorizer: Authorizer = {
       ...openGate,

@@ -12,12 +12,12 @@ function setUp() {
   return { clock, stream, reader: new SocketReader(stream, clock) };
 }
 
-/** Lets promises and stream events that are due happen. */
+/** Lets pending promises and stream events run. */
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-const { lmofIdleMillisecondsMax: idle, lmofProgressMillisecondsMax: patience, lmofProgressBytesMin } = limits;
+const { lmofIdleMillisecondsMax: idle, lmofProgressMillisecondsMax: timeout, lmofProgressBytesMin } = limits;
 
-it('reads what is asked for, however it was cut', async () => {
+it('reads the requested bytes, however they were split', async () => {
   const random = seededRandom(1);
   const bytes = random.bytes(300_000);
   const { stream, reader, clock } = setUp();
@@ -41,7 +41,7 @@ it('reads what is asked for, however it was cut', async () => {
   expect(clock.waiting).toBe(0);
 });
 
-it('tells silence from an end', async () => {
+it('distinguishes an idle peer from EOF', async () => {
   const { clock, stream, reader } = setUp();
   const silent = reader.read(24, idle);
   clock.advance(idle);
@@ -53,12 +53,12 @@ it('tells silence from an end', async () => {
   await expect(late.catch(errorCode)).resolves.toBe('canceled');
 });
 
-it('gives up a peer that stops inside a message, and one that goes on too slowly', async () => {
+it('fails if a peer stalls inside a message, or sends too slowly', async () => {
   const { clock, stream, reader } = setUp();
   stream.write('x');
   const stopped = reader.read(24, idle).catch(errorCode);
   await turn();
-  clock.advance(patience);
+  clock.advance(timeout);
   expect(await stopped).toBe('timeout');
 
   let outcome: unknown;
@@ -67,18 +67,18 @@ it('gives up a peer that stops inside a message, and one that goes on too slowly
   })().catch((error: unknown) => {
     outcome = errorCode(error);
   });
-  // Twice the pace that is asked for, then half of it.
+  // Twice the minimum rate, then half of it.
   for (let step = 0; step < 8; step++) {
     stream.write(Buffer.alloc(lmofProgressBytesMin / 2));
     await turn();
-    clock.advance(patience / 4);
+    clock.advance(timeout / 4);
     await turn();
     expect(outcome).toBeUndefined();
   }
   for (let step = 0; step < 4; step++) {
     stream.write(Buffer.alloc(lmofProgressBytesMin / 8));
     await turn();
-    clock.advance(patience / 3);
+    clock.advance(timeout / 3);
     await turn();
   }
   expect(outcome).toBe('timeout');

@@ -1,4 +1,4 @@
-// When a tree counts as complete without a second look.
+// The cache of complete trees.
 
 import { beforeEach, describe, expect, it } from 'vitest';
 import { CompleteTrees } from '../../../src/api/trees/complete-trees.js';
@@ -17,33 +17,33 @@ beforeEach(() => {
   trees = new CompleteTrees(() => deletedCount);
 });
 
-const ask = (name: string, answer = true, meanwhile = () => {}) =>
+const ask = (name: string, result = true, meanwhile = () => {}) =>
   trees.isComplete(root(name), async () => {
     looks++;
     await Promise.resolve();
     meanwhile();
-    return answer;
+    return result;
   });
 
 describe('CompleteTrees', () => {
-  it('looks once at a tree that is complete, and each time at one that is not', async () => {
+  it('checks a complete tree once, and an incomplete one every time', async () => {
     expect([await ask('a'), await ask('a'), looks]).toEqual([true, true, 1]);
     expect([await ask('b', false), await ask('b', false), looks]).toEqual([false, false, 3]);
     expect([await ask('b'), await ask('b'), await ask('a'), looks]).toEqual([true, true, true, 4]);
   });
 
-  it('looks again at all trees once anything was deleted', async () => {
+  it('checks all trees again after any deletion', async () => {
     await ask('a');
     await ask('b');
     deletedCount++;
     expect([await ask('a', false), await ask('b'), await ask('b'), looks]).toEqual([false, true, true, 4]);
   });
 
-  it('takes no look for granted during which something was deleted', async () => {
+  it('does not cache a check that overlapped a deletion', async () => {
     const remove = () => void deletedCount++;
     expect(await ask('a', true, remove)).toBe(true);
     expect([await ask('a', false), looks]).toEqual([false, 2]);
-    // Another call has heard of the deletion before the look ends.
+    // Another call observes the deletion before the check ends.
     const late = ask('b', true, remove);
     deletedCount++;
     await ask('c');
@@ -51,13 +51,13 @@ describe('CompleteTrees', () => {
     expect([await ask('b', false), looks]).toEqual([false, 5]);
   });
 
-  it('remembers the failure of no look', async () => {
+  it('does not cache a failed check', async () => {
     const failing = trees.isComplete(root('a'), () => Promise.reject(new Error('away')));
     await expect(failing).rejects.toThrow('away');
     expect([await ask('a', false), looks]).toEqual([false, 1]);
   });
 
-  it('forgets the oldest when there are too many', async () => {
+  it('evicts the oldest entry when full', async () => {
     for (let i = 0; i <= limits.completeTreesCountMax; i++) await ask(String(i));
     const before = looks;
     await ask('1');

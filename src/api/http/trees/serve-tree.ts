@@ -1,8 +1,8 @@
-// GET and HEAD below /trees: files of a tree, its directories, and the whole tree as an archive. A digest always stands for the
-// same tree. A name may stand for another tree later, so caches must ask again about answers that were asked for by name.
+// GET and HEAD under /trees: a tree's files, its directory listings, and the whole tree as an archive. Responses
+// addressed by digest are immutable. Those addressed by name must be revalidated, since the name can move.
 //
-// A browser may show any file of a tree, from the same origin as the API. So every answer carries a policy under which a page
-// runs no scripts, sends no forms, and loads only from this server: people can look at the page, and it cannot act.
+// Browsers render these files on the API's origin, so every response carries a Content-Security-Policy that forbids
+// scripts, form submissions and loads from other servers.
 
 import { extname } from 'node:path/posix';
 import { contentType } from 'mime-types';
@@ -25,21 +25,20 @@ import { listDirectory } from './tree-listing.js';
 import { parseName, parseTreePath } from './tree-path.js';
 
 export interface ServeTreeDeps extends ReadBlobDeps {
-  /** Undefined where there is no metadata. */
+  /** Undefined on a server without a metadata store. */
   readonly treeNames?: Pick<TreeNames, 'find'> | undefined;
 }
 
 interface ServedTree {
   readonly root: BlobHash;
-  /** The segment that names the tree in URLs. */
+  /** The URL segment that names the tree. */
   readonly segment: string;
-  /** The name of the tree's archive, without its extension. */
+  /** The archive's file name, without the extension. */
   readonly title: string;
-  /** Sent with every answer about the tree. */
   readonly headers: ResponseHeaders;
 }
 
-/** `segment` is a digest, or `@` and a name, as it stands in the URL. */
+/** `segment` is a digest, or `@` and a name, still percent-encoded. */
 async function findTree({ treeNames }: ServeTreeDeps, exchange: Exchange, segment: string): Promise<ServedTree> {
   if (!/^(@|%40)/.test(segment) || treeNames === undefined) {
     const root = parseHash(segment);
@@ -51,7 +50,7 @@ async function findTree({ treeNames }: ServeTreeDeps, exchange: Exchange, segmen
   return { root: tree, segment: `@${encodeURIComponent(text)}`, title: text, headers };
 }
 
-/** `path` is what follows the segment of the tree in the URL. */
+/** `path` is the rest of the URL path after `segment`. */
 export async function serveTree(
   deps: ServeTreeDeps,
   exchange: Exchange,
@@ -62,27 +61,27 @@ export async function serveTree(
   const { root } = tree;
   const { names, endsInSlash } = parseTreePath(path);
   const reader = await TreeReader.open(callNodes(deps.store, exchange.signal), root);
-  const place = await findPlace(reader, names);
-  if (place === undefined) throw nothingAt(names);
-  if (place.kind === 'file') {
-    if (endsInSlash) throw nothingAt(names);
-    return serveFile(deps, exchange, tree, place, names.at(-1)!);
+  const entry = await findPlace(reader, names);
+  if (entry === undefined) throw notInTree(names);
+  if (entry.kind === 'file') {
+    if (endsInSlash) throw notInTree(names);
+    return serveFile(deps, exchange, tree, entry, names.at(-1)!);
   }
   if (!endsInSlash) {
-    // Without the slash, a browser would resolve relative links of the page against the directory above. The location is
-    // relative, since a proxy may serve us below a path of its own.
+    // Without the slash, a browser would resolve the page's relative links against the parent directory. The redirect
+    // is relative, because a proxy may serve Cairn under a path prefix.
     const location = `./${names.length === 0 ? tree.segment : encodeURIComponent(names.at(-1)!)}/`;
     return { status: 308, headers: { ...tree.headers, location } };
   }
-  const index = await findPlace(reader, [...place.names, 'index.html']);
+  const index = await findPlace(reader, [...entry.names, 'index.html']);
   if (index?.kind === 'file') return serveFile(deps, exchange, tree, index, 'index.html');
   const tag = `"listing-${listingVersion}-${hashHex(root)}"`;
   const headers = { ...immutableHeaders(exchange, tag), ...tree.headers };
   const unmodified = respondToCondition(exchange, tag, headers);
-  return unmodified ?? jsonResponse(200, await listDirectory(reader, place.names.join('/')), headers);
+  return unmodified ?? jsonResponse(200, await listDirectory(reader, entry.names.join('/')), headers);
 }
 
-/** Goes up when the form of listings changes. */
+/** Part of the ETag. Increment it when the listing format changes. */
 const listingVersion = 1;
 
 function serveFile(
@@ -104,14 +103,11 @@ function contentTypeOf(name: string): string {
   return known === false ? 'application/octet-stream' : known;
 }
 
-function nothingAt(names: readonly string[]): CairnError {
-  return new CairnError('not_found', `the tree has no ${JSON.stringify(names.join('/'))}`);
+function notInTree(names: readonly string[]): CairnError {
+  return new CairnError('not_found', `${JSON.stringify(names.join('/'))} not found in the tree`);
 }
 
-/**
- * The archive begins only when all blobs of the tree are here: asking the store for each is cheap beside sending them. A blob
- * that is deleted later breaks the answer off.
- */
+/** Checks that all blobs are present before sending, which is cheap. A later deletion aborts the response. */
 export async function serveTreeArchive(
   deps: ServeTreeDeps,
   exchange: Exchange,
@@ -132,10 +128,9 @@ export async function serveTreeArchive(
   const unmodified = respondToCondition(exchange, tag, headers);
   if (unmodified !== undefined) return unmodified;
   for await (const { hash } of missingTreeBlobs(store, root, { signal })) {
-    throw new CairnError('not_found', `the tree is not complete: blob ${hashHex(hash)} is missing`);
+    throw new CairnError('not_found', `the tree is incomplete: blob ${hashHex(hash)} is missing`);
   }
-  // A client that does not know chunks needs the length, or an archive that was broken off would look whole to it. For other
-  // clients the second walk through the tree is spared.
+  // Without chunked encoding, a client needs the length to detect truncation. Other clients skip this second walk.
   const length = exchange.knowsChunks ? {} : { 'content-length': await archiveBytes(reader.items()) };
   const body = piecesOf(archiveItems(store, reader.items(), signal, exchange.memory));
   return { status: 200, headers: { ...headers, ...length }, body };

@@ -1,7 +1,6 @@
-// A tree as a tar archive. The same tree always makes the same bytes. Times are the tree's in whole seconds, or zero; owners are
-// root. Modes say what a tree knows of its files: all can be read, and some executed or written. Only empty directories have an
-// entry. Long names and those that are not ASCII stand in pax headers. The next files are opened while one is sent; the memory
-// that they take is bounded.
+// Streams a tree as a reproducible tar archive. Times are the tree's, in whole seconds, or zero; the owner is root.
+// Modes reflect the executable and read-only flags. Only empty directories get an entry. Long and non-ASCII names use
+// pax headers. Upcoming files are prefetched, with bounded memory.
 
 import { once } from 'node:events';
 import { type Header, type Pack, pack } from 'tar-stream';
@@ -14,12 +13,12 @@ import { limits } from '../../../base/limits.js';
 import type { FileItem, TreeItem } from '../../../format/tree/tree-item.js';
 import { ReadAhead, type ReadAheadDeps } from '../../flow/read-ahead.js';
 
-/** Goes up when the same tree makes other bytes than before. */
+/** Part of the ETag. Increment it when the same tree produces different bytes. */
 export const archiveVersion = 1;
 
 /**
- * The archive in pieces, which stay valid. Fails when something cannot be read, and never just ends early: `not_found` when a
- * file's blob is gone, `canceled` when the signal has aborted. Leaving the loop closes what is open.
+ * Yields the archive in pieces that the caller owns. Never ends early without an error: throws `not_found` if a blob is
+ * missing, and `canceled` on abort. Stopping the iteration closes all open blobs.
  */
 export async function* archiveItems(
   store: BlobStore,
@@ -28,7 +27,7 @@ export async function* archiveItems(
   memory: ReadAheadDeps,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const archive = pack();
-  // The loop below throws the errors of the archive; a stream without a listener for them would end the process.
+  // The loop below throws the archive's errors. Without a listener, they would crash the process.
   archive.on('error', () => {});
   const packing = packItems(archive, openAhead(store, items, signal, memory), signal).catch((error: Error) => {
     archive.destroy(error);
@@ -51,7 +50,7 @@ export async function* archiveItems(
   }
 }
 
-/** How long the archive of these entries will be. */
+/** Computes the archive's size without reading any file. */
 export async function archiveBytes(items: AsyncIterable<TreeItem>): Promise<number> {
   const heads = pack();
   let bytes = 0;
@@ -88,7 +87,7 @@ async function packItem(
   const entry = archive.entry(headersOf(item), onPacked);
   entry.on('error', () => {});
   for (let piece = await pieces?.next(); piece !== undefined; piece = await pieces?.next()) {
-    if (!entry.write(piece)) await taken(entry);
+    if (!entry.write(piece)) await drained(entry);
     if (entry.destroyed) break;
   }
   if (signal.aborted) throw new CairnError('canceled', 'the call was canceled', { cause: signal.reason });
@@ -96,17 +95,17 @@ async function packItem(
   await packed;
 }
 
-/** Resolves when a stream has taken what was written, or is gone. */
-function taken(stream: ReturnType<Pack['entry']>): Promise<void> {
+/** Resolves when the stream drains or closes. */
+function drained(stream: ReturnType<Pack['entry']>): Promise<void> {
   if (stream.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
-    function goOn(): void {
-      stream.off('drain', goOn);
-      stream.off('close', goOn);
+    function done(): void {
+      stream.off('drain', done);
+      stream.off('close', done);
       resolve();
     }
-    stream.on('drain', goOn);
-    stream.on('close', goOn);
+    stream.on('drain', done);
+    stream.on('close', done);
   });
 }
 
@@ -118,14 +117,14 @@ function headersOf(item: TreeItem): Partial<Header> & Pick<Header, 'name'> {
     case 'directory':
       return { ...always, type: 'directory', name: `${item.path}/`, mode: 0o755 };
     case 'symlink': {
-      // The packer decides on a pax header by the name alone, so a target that is not ASCII has to ask for one.
+      // The packer adds a pax header based on the name alone, so request one for a non-ASCII link target.
       const pax = Buffer.byteLength(item.target) === item.target.length ? {} : { pax: {} };
       return { ...always, type: 'symlink', name: item.path, mode: 0o777, linkname: item.target, ...pax };
     }
   }
 }
 
-/** The packer writes times from 1970 to 2038; others stand in a pax header. */
+/** The packer supports times from 1970 to 2038. Others go into a pax header. */
 function timeOf({ modifiedAt }: FileItem): Partial<Header> {
   if (modifiedAt === undefined) return {};
   const seconds = Math.floor(modifiedAt / 1000);
@@ -136,7 +135,7 @@ function modeOf({ executable, readonly }: FileItem): number {
   return (readonly ? 0o444 : 0o644) | (executable ? 0o111 : 0);
 }
 
-/** An entry whose turn has come; `pieces` are a file's bytes, absent when there are none. */
+/** `pieces` is undefined unless the entry is a non-empty file. */
 interface OpenEntry {
   readonly item: TreeItem;
   readonly pieces: ReadAhead | undefined;
@@ -152,7 +151,7 @@ interface Waiting {
   readonly opening: Promise<OpenFile> | undefined;
 }
 
-/** The entries in order, while the files of the next ones are being opened. Closes each file when the next entry is asked for. */
+/** Yields the entries in order while prefetching the next files. Closes each file when the next entry is requested. */
 async function* openAhead(
   store: BlobStore,
   items: AsyncIterable<TreeItem>,
@@ -190,7 +189,7 @@ function beginOpening(
 ): Promise<OpenFile> | undefined {
   if (item.kind !== 'file' || item.digest.size === 0) return undefined;
   const opening = openFile(store, item.digest, signal, memory);
-  // A failure is thrown when the file's turn comes.
+  // The error surfaces when this file is reached.
   opening.catch(() => {});
   return opening;
 }
@@ -204,7 +203,7 @@ async function openFile(
   const handle = await store.open(digest.hash);
   if (handle?.digest.size !== digest.size) {
     await handle?.close();
-    throw new CairnError('not_found', `there is no blob ${formatHash(digest.hash)} of ${digest.size} bytes`);
+    throw new CairnError('not_found', `blob ${formatHash(digest.hash)} of ${digest.size} bytes not found`);
   }
   return { handle, pieces: new ReadAhead(handle, [{ start: 0, end: digest.size }], signal, { budget, clock }) };
 }

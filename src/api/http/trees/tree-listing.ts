@@ -1,4 +1,4 @@
-// The entries of one directory of a tree, as plain HTTP lists them.
+// The JSON listing of one directory of a tree.
 
 import { dateAt } from '../../../base/clock.js';
 import { formatHash } from '../../../base/digest.js';
@@ -9,7 +9,7 @@ import type { TreeReader } from '../../../format/tree/tree-reader.js';
 
 export interface TreeListing {
   readonly entries: readonly ListedEntry[];
-  /** There are more entries than fit into one answer. */
+  /** Whether the listing was truncated. The name is a released JSON field. */
   readonly goesOn: boolean;
 }
 
@@ -25,7 +25,7 @@ interface ListedEntry {
   readonly target?: string;
 }
 
-/** The entries in order of their names' bytes, where a directory counts as `name/`. Directories among them are not read. */
+/** Sorted by the bytes of the names, with a directory sorting as `name/`. Subdirectories are not read. */
 export async function listDirectory(reader: TreeReader, directory: string): Promise<TreeListing> {
   const entries: ListedEntry[] = [];
   let freeBytes = limits.responseBytesMax;

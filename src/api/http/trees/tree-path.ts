@@ -1,17 +1,16 @@
-// Paths of URLs inside a tree: how they are spelled.
+// Parses the URL path of an entry in a tree.
 
 import { CairnError } from '../../../base/errors.js';
 
 export interface TreePath {
-  /** Names from the root of the tree; none for the root itself. */
+  /** The path segments from the tree's root; empty for the root itself. */
   readonly names: readonly string[];
-  /** The URL ends with a slash. */
   readonly endsInSlash: boolean;
 }
 
 /**
- * Reads what follows the tree's name in a URL, percent-encoded, its first slash included. `invalid_argument` when it is
- * not percent-encoded UTF-8, `not_found` for names that no tree has.
+ * Parses the percent-encoded path after the tree's segment, including its leading slash. Throws `invalid_argument` for
+ * bad encoding, and `not_found` for a name that no tree can contain.
  */
 export function parseTreePath(text: string): TreePath {
   const names = text.split('/').slice(1);
@@ -20,7 +19,7 @@ export function parseTreePath(text: string): TreePath {
   return { names: names.map(parseName), endsInSlash };
 }
 
-/** One name of a URL's path, as `parseTreePath` reads it. */
+/** Decodes one path segment. */
 export function parseName(text: string): string {
   let name: string;
   try {
@@ -29,7 +28,7 @@ export function parseName(text: string): string {
     throw new CairnError('invalid_argument', `${JSON.stringify(text)} is not percent-encoded UTF-8`);
   }
   if (['', '.', '..'].includes(name) || /[/\0]/.test(name)) {
-    throw new CairnError('not_found', `no tree has a name ${JSON.stringify(name)}`);
+    throw new CairnError('not_found', `${JSON.stringify(name)} is not a valid name in a tree`);
   }
   return name;
 }

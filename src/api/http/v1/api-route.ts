@@ -1,5 +1,5 @@
-// One route of the LumeoFS API: its path, what it takes, what it answers, and its handler. The router's table and the OpenAPI
-// document are both made from these descriptions, so that they cannot differ.
+// Declares a route of the LumeoFS API: path, request and response schemas, and handler. The routing table and the
+// OpenAPI document are both generated from these declarations, so they cannot diverge.
 
 import { type Static, type TObject, type TSchema, Type } from '@sinclair/typebox';
 import { CairnError } from '../../../base/errors.js';
@@ -14,40 +14,39 @@ import { readQuery } from './read-query.js';
 
 export interface ApiCall<Query, Body> {
   readonly exchange: Exchange;
-  /** What stands in the path for `{name}`, decoded. */
+  /** Returns the decoded path parameter `{name}`. */
   path(name: string): string;
   readonly query: Query;
   readonly body: Body;
-  /** For routes that say `isConditional`; undefined when the request has no conditions. */
+  /** For routes with `isConditional`. Undefined if the request has no preconditions. */
   readonly checkTag: CheckTag | undefined;
 }
 
-/** `failed_precondition` unless the request's conditions hold for something with this tag, or that does not exist (undefined). */
+/** Throws `failed_precondition` unless the preconditions hold for this ETag (undefined: no such resource). */
 export type CheckTag = (tag: string | undefined, modifiedAt?: number) => void;
 
 interface RouteHead {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly path: string;
   readonly summary: string;
-  /** What its callers must be allowed to do. */
   readonly need: Permission;
-  /** The handler has the request's conditions checked in the same step as the change. */
+  /** The handler checks the request's preconditions atomically with the change. */
   readonly isConditional?: true;
 }
 
-/** What the request and the answer are made of, as far as it is not JSON. */
+/** Request and response bodies other than JSON. */
 export interface RouteMedia {
-  /** Media type of the request's body, which the handler reads by itself. */
+  /** The media type of the request body, which the handler reads itself. */
   readonly takes?: string;
-  /** Media type of the answer's body. The handler makes the whole `HttpResponse` then. */
+  /** The media type of the response body. The handler then returns the whole `HttpResponse`. */
   readonly gives?: string;
 }
 
 interface RouteShapes<Query extends TObject, Body extends TSchema, Data extends TSchema> {
   readonly query?: Query;
-  /** Shape of a JSON body. */
+  /** The schema of a JSON request body. */
   readonly body?: Body;
-  /** Shape of the answer's `data`; without it the answer has none. */
+  /** The schema of the response's `data` field, if it has one. */
   readonly data?: Data;
 }
 
@@ -55,7 +54,7 @@ type Handler = (call: ApiCall<unknown, unknown>) => unknown;
 
 export type ApiRoute = RouteHead & RouteMedia & RouteShapes<TObject, TSchema, TSchema> & { readonly handle: Handler };
 
-/** Checks that a handler fits the shapes. It returns the answer's `data`, or an `HttpResponse` where the route says what it `gives`. */
+/** Type-checks a handler against its schemas. It returns `data`, or an `HttpResponse` if the route sets `gives`. */
 export function apiRoute<
   Query extends TObject = TObject,
   Body extends TSchema = TSchema,
@@ -72,7 +71,7 @@ export function apiRoute<
 
 const noQuery = Type.Object({});
 
-/** Rows for the router: one for each path, in the order in which the paths first come. */
+/** Builds one routing table row per path, in order of first appearance. */
 export function routerRows(routes: readonly ApiRoute[]): Route[] {
   const rows = new Map<string, { path: string; methods: Record<string, Route['methods'][string]> }>();
   for (const route of routes) {
@@ -82,32 +81,32 @@ export function routerRows(routes: readonly ApiRoute[]): Route[] {
     row.methods[route.method] = {
       need: route.need,
       isConditional: route.isConditional,
-      handle: (exchange, ...parts) => answer(route, exchange, (name) => decodePart(parts[names.indexOf(name)]!)),
+      handle: (exchange, ...parts) => serveRoute(route, exchange, (name) => decodePart(parts[names.indexOf(name)]!)),
     };
   }
   return [...rows.values()];
 }
 
-async function answer(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
+async function serveRoute(route: ApiRoute, exchange: Exchange, path: (name: string) => string): Promise<HttpResponse> {
   const query = readQuery(exchange.query, route.query ?? noQuery);
   const body = route.body && (await readJson(exchange, route.body));
   const checkTag: CheckTag = (tag, modifiedAt) => requireConditions(exchange, tag, modifiedAt);
   const hasConditions = conditionOf(exchange) !== undefined;
   const data = await route.handle({ exchange, path, query, body, checkTag: hasConditions ? checkTag : undefined });
-  return route.gives === undefined ? answerSuccess(exchange, data) : (data as HttpResponse);
+  return route.gives === undefined ? successResponse(exchange, data) : (data as HttpResponse);
 }
 
 function envelopeOf(data: unknown): object {
   return { code: 0, message: 'success', ...(data !== undefined && { data }) };
 }
 
-/** The entity tag of an answer with this data. */
+/** The ETag of a response with this data. */
 export function dataTag(data: unknown): string {
   return blobTag(digestBlob(Buffer.from(JSON.stringify(envelopeOf(data)))).hash);
 }
 
-/** The answer to a call that succeeded. To a read it has an entity tag, the hash of its text, by which clients may ask again. */
-function answerSuccess(exchange: Exchange, data: unknown): HttpResponse {
+/** Wraps `data` in the success envelope. A read gets the body's hash as its ETag, for conditional requests. */
+function successResponse(exchange: Exchange, data: unknown): HttpResponse {
   const envelope = envelopeOf(data);
   if (exchange.method !== 'GET' && exchange.method !== 'HEAD') {
     return jsonResponse(200, envelope, { 'cache-control': 'no-store' });
@@ -118,7 +117,7 @@ function answerSuccess(exchange: Exchange, data: unknown): HttpResponse {
   return isUnmodified ? { status: 304, headers } : jsonResponse(200, envelope, headers);
 }
 
-/** A part of a path. `invalid_argument` if it is not percent-encoded UTF-8. */
+/** Decodes a path segment. Throws `invalid_argument` unless it is percent-encoded UTF-8. */
 export function decodePart(part: string): string {
   try {
     return decodeURIComponent(part);

@@ -1,4 +1,4 @@
-// All routes of the file API, which follows the LumeoFS document, and the OpenAPI document that describes them to programs.
+// All routes of the file API, which implements the LumeoFS specification, and its OpenAPI document.
 
 import { jsonResponse } from '../response.js';
 import type { Route } from '../router.js';
@@ -19,7 +19,7 @@ export function apiV1Routes(deps: ApiV1Deps): Route[] {
       method: 'GET',
       path: '/api/v1/openapi.json',
       need: 'public',
-      summary: 'This description',
+      summary: 'Get this OpenAPI document',
       gives: 'application/json',
       handle: () => jsonResponse(200, document),
     }),

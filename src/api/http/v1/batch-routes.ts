@@ -1,5 +1,4 @@
-// Many files in one request: uploads with a result for each, and downloads as parts of one answer, with an error in place of
-// each file that cannot be read. Both are streams.
+// Streaming batch upload and download of files. Each file succeeds or fails individually.
 
 import { type Static, Type } from '@sinclair/typebox';
 import { CairnError, errorCode } from '../../../base/errors.js';
@@ -36,7 +35,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
       method: 'POST',
       path: '/api/v1/files/batch',
       need: 'write',
-      summary: 'Store many files, with a result for each in their order',
+      summary: 'Upload several files; the response lists one result per file, in request order',
       query: Type.Object(ifExistsQuery),
       takes: 'multipart/form-data',
       data: Type.Object({
@@ -58,7 +57,7 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
       path: '/api/v1/files/batch/download',
       need: 'read',
       summary:
-        'Many files as parts of one answer, in the order asked for; X-Code of a part is 0, or the number of its error',
+        'Download several files as a multipart response, in request order; the X-Code header of each part is 0 or an error code',
       body: Type.Object({
         file_ids: Type.Array(Type.String(), { minItems: 1, maxItems: limits.batchFilesCountMax }),
       }),
@@ -73,23 +72,20 @@ export function batchRoutes({ files, cluster, random }: FileRoutesDeps): ApiRout
   ];
 }
 
-/**
- * Stores the files of a form. Its bytes come one file after the other, but the next file is read while those before it are made
- * durable, so that they share what waiting for the disk costs.
- */
+/** Stores a form's files, reading the next while earlier ones are being made durable, so that they share fsyncs. */
 async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExists): Promise<Result[]> {
   const results: Result[] = [];
-  const underWay: Promise<Result>[] = [];
+  const inFlight: Promise<Result>[] = [];
   let chunksLeft: number = limits.uploadChunksListedCountMax;
-  /** Names of the files so far, with their ids once they are stored. */
+  /** The names seen so far, with their file ids once stored. */
   const names = new Map<string, string | undefined>();
-  /** Waits until so many are under way. */
+  /** Waits until at most `count` uploads are in flight. */
   const settle = async (count: number) => {
-    while (underWay.length > count) {
-      const result = await underWay.shift()!;
+    while (inFlight.length > count) {
+      const result = await inFlight.shift()!;
       if ('data' in result) {
         names.set(result.file_name, result.data.file_id);
-        // All results together list no more chunks than one upload does.
+        // The whole batch lists no more chunks than a single upload would.
         const chunks = result.data.chunks.slice(0, chunksLeft);
         const isCut = chunks.length < result.data.chunks.length;
         chunksLeft -= chunks.length;
@@ -99,9 +95,9 @@ async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExi
   };
   try {
     for await (const part of readFileParts(exchange, limits.batchFilesCountMax)) {
-      // Files of one name are stored in their order.
+      // Files with the same name are stored in request order.
       await settle(names.has(part.fileName) ? 0 : limits.batchFilesInFlightCountMax - 1);
-      // Forms often send only the last part of a path, so two files of one name become versions only if the client says so.
+      // Forms often send only base names, so a repeated name becomes a version only if the client sets `if_exists`.
       const earlier = ifExists === undefined ? names.get(part.fileName) : undefined;
       if (earlier !== undefined) {
         const refusal = errorOfItem(exchange, repeatedName(part.fileName, earlier));
@@ -110,12 +106,12 @@ async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExi
       }
       names.set(part.fileName, undefined);
       if (part.whole !== undefined) {
-        underWay.push(uploadOne(files, exchange, part, part.whole, ifExists));
+        inFlight.push(uploadOne(files, exchange, part, part.whole, ifExists));
         continue;
       }
       await new Promise<void>((received) => {
         const upload = uploadOne(files, exchange, part, untilEnd(part.body, received), ifExists);
-        underWay.push(upload);
+        inFlight.push(upload);
         void upload.then(() => received());
       });
     }
@@ -125,7 +121,6 @@ async function uploadAll(files: FileService, exchange: Exchange, ifExists: IfExi
   return results;
 }
 
-/** Calls back when all bytes have been read. */
 async function* untilEnd(body: AsyncIterable<Uint8Array>, callback: () => void): AsyncGenerator<Uint8Array> {
   yield* body;
   callback();
@@ -149,11 +144,11 @@ async function uploadOne(
 }
 
 function repeatedName(name: string, earlierId: string): CairnError {
-  const message = `an earlier file of this form is called ${name}, too; if_exists=version makes this its next version`;
+  const message = `this form has an earlier file named ${name}; use if_exists=version to store this one as its next version`;
   return new CairnError('already_exists', message, { subject: { kind: 'file', id: earlierId } });
 }
 
-/** The result of an item that failed. The call goes on, but an error that is this server's fault still goes to the log. */
+/** The result of a failed item. The request continues, but a server fault is still logged. */
 function errorOfItem(exchange: Exchange, error: unknown): Static<typeof errorBody> {
   if (isServerFault(errorCode(error))) exchange.fault ??= error;
   const { details, ...rest } = toLumeoError(error, exchange.clock.now());
@@ -173,7 +168,7 @@ async function* batchPieces(
   yield Buffer.from(`\r\n--${boundary}--\r\n`);
 }
 
-/** One part: the file, or an error in its place. Once the file's bytes have begun, a failure breaks off the whole answer. */
+/** Yields one part: the file, or an error. A failure after the file's first bytes aborts the whole response. */
 async function* filePieces(
   files: FileService,
   exchange: Exchange,

@@ -1,19 +1,19 @@
-// Checks what a client has sent against the shape that a route describes.
+// Validates client input against a route's schema.
 
 import type { Static, TSchema } from '@sinclair/typebox';
 import { Value, type ValueError } from '@sinclair/typebox/value';
 import { CairnError } from '../../../base/errors.js';
 
-/** The value itself. `invalid_argument` with the name of the first member that is wrong. */
+/** Returns `value`, or throws `invalid_argument` naming the first invalid field. */
 export function checkShape<Shape extends TSchema>(value: unknown, shape: Shape): Static<Shape> {
-  // To look for errors costs several times as much.
+  // Check first: collecting errors is several times slower.
   if (Value.Check(shape, value)) return value;
   const wrong = Value.Errors(shape, value).First()!;
-  throw wrongParameter(wrong.path.split('/')[1] ?? '', reasonOf(wrong));
+  throw invalidParameter(wrong.path.split('/')[1] ?? '', reasonOf(wrong));
 }
 
-/** `name` is empty when the request as a whole is wrong. */
-export function wrongParameter(name: string, reason: string): CairnError {
+/** `name` is empty if the request as a whole is invalid. */
+export function invalidParameter(name: string, reason: string): CairnError {
   if (name === '') return new CairnError('invalid_argument', `the request ${reason}`);
   const subject = { kind: 'parameter', id: name } as const;
   return new CairnError('invalid_argument', `${name} ${reason}`, { subject });
@@ -21,6 +21,6 @@ export function wrongParameter(name: string, reason: string): CairnError {
 
 function reasonOf({ schema, message }: ValueError): string {
   const choices: readonly TSchema[] = schema.anyOf ?? [];
-  if (choices.length > 0) return `is none of ${choices.map((choice) => String(choice.const)).join(', ')}`;
-  return `is wrong: ${message.toLowerCase()}`;
+  if (choices.length > 0) return `must be one of ${choices.map((choice) => String(choice.const)).join(', ')}`;
+  return `is invalid: ${message.toLowerCase()}`;
 }

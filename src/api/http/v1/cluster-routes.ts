@@ -1,4 +1,4 @@
-// Routes about the machines: which there are, their maintenance, recovery and rebalancing.
+// Routes for cluster status, nodes, maintenance, recovery and rebalancing.
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
@@ -138,7 +138,7 @@ function statusRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/health',
       need: 'read',
-      summary: 'What is wrong in the whole cluster, and what helps; needs no quorum',
+      summary: "Get the cluster's health conditions, with advice for each; works without a quorum",
       data: health,
       handle: async () => healthData(await deps.health.report()),
     }),
@@ -146,7 +146,7 @@ function statusRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/cluster/status',
       need: 'read',
-      summary: 'The whole cluster in numbers',
+      summary: "Get the cluster's status, capacity, and counts of nodes, files and chunks",
       data: clusterStatus,
       async handle() {
         const [info, counts, report] = await Promise.all([cluster.info(), files.counts(), deps.health.report()]);
@@ -157,7 +157,7 @@ function statusRoutes(deps: ClusterRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/raft/status',
       need: 'read',
-      summary: 'Consensus as this node sees it; alone it leads itself',
+      summary: "Get this node's Raft status; a standalone server reports itself as the leader",
       data: raftStatus,
       async handle() {
         const status = await kv.status();
@@ -196,7 +196,7 @@ function nodeRoutes(cluster: Cluster): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/nodes',
       need: 'read',
-      summary: 'The nodes, by name',
+      summary: 'List nodes, sorted by name',
       query: Type.Object({
         ...pageQuery,
         type: Type.Optional(oneOf(nodeRoles)),
@@ -213,19 +213,18 @@ function nodeRoutes(cluster: Cluster): ApiRoute[] {
         return { total: found.length, page, page_size: pageSize, nodes: nodesOfPage };
       },
     }),
-    maintenance('POST', 'Have a node take nothing new'),
-    maintenance('DELETE', 'Have a node take new blobs again'),
+    maintenance('POST', 'Put a node into maintenance, in which it accepts no new data'),
+    maintenance('DELETE', 'Take a node out of maintenance'),
   ];
 }
 
-/** Recovery and rebalancing. */
 function workRoutes(cluster: Cluster): ApiRoute[] {
   return [
     apiRoute({
       method: 'POST',
       path: '/api/v1/recovery/start',
       need: 'admin',
-      summary: 'Check the copies of chunks, and mend what can be mended',
+      summary: 'Start a task that verifies the replicas of the given chunks and repairs them where possible',
       body: Type.Object({
         chunk_ids: Type.Array(Type.String(), { minItems: 1, maxItems: limits.recoveryChunksCountMax }),
         priority: Type.Optional(oneOf(recoveryPriorities)),
@@ -239,7 +238,7 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/recovery/{task_id}',
       need: 'read',
-      summary: 'How far a recovery task is',
+      summary: 'Get the progress of a recovery task',
       data: recoveryTask,
       handle: ({ path }) => recoveryData(cluster.recoveryTask(path('task_id'))),
     }),
@@ -247,10 +246,10 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/rebalance/start',
       need: 'admin',
-      summary: 'Move chunks until all nodes are equally full',
+      summary: 'Start moving chunks between nodes to even out their disk usage',
       body: Type.Object({
         strategy: oneOf(rebalanceStrategies),
-        max_migration_rate: Type.Optional(Type.Integer({ minimum: 1, description: 'bytes a second' })),
+        max_migration_rate: Type.Optional(Type.Integer({ minimum: 1, description: 'Rate limit in bytes per second' })),
       }),
       data: rebalance,
       async handle({ body }) {
@@ -261,7 +260,7 @@ function workRoutes(cluster: Cluster): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/rebalance/status',
       need: 'read',
-      summary: 'How far rebalancing is',
+      summary: 'Get the progress of rebalancing',
       data: rebalance,
       handle: () => rebalanceData(cluster.rebalanceInfo()),
     }),
@@ -339,12 +338,12 @@ function rebalanceData(info: RebalanceInfo): Static<typeof rebalance> {
   };
 }
 
-/** Text that is no chunk id is `not_found`, as the id of a missing chunk is. */
+/** A malformed chunk id is `not_found`, like the id of a missing chunk. */
 function chunkNamed(id: string): BlobHash {
   try {
     return parseChunkId(id);
   } catch (cause) {
     const subject = { kind: 'chunk', id } as const;
-    throw new CairnError('not_found', `there is no chunk ${JSON.stringify(id)}`, { cause, subject });
+    throw new CairnError('not_found', `chunk ${JSON.stringify(id)} not found`, { cause, subject });
   }
 }

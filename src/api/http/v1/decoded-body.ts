@@ -1,5 +1,4 @@
-// A request's body, decompressed if the client has sent it with `Content-Encoding: gzip`. A few bytes that decompress to very
-// many are refused long before they fill a disk.
+// Decodes a request body sent with `Content-Encoding: gzip`. A limit on the ratio stops decompression bombs.
 
 import { createGunzip } from 'node:zlib';
 import { CairnError } from '../../../base/errors.js';
@@ -8,7 +7,7 @@ import type { Exchange } from '../exchange.js';
 import { readBody } from '../request-body.js';
 import { throughZlib } from './through-zlib.js';
 
-/** `invalid_argument` for other encodings and for a body that is no gzip; `too_large` when it decompresses to too much. */
+/** Throws `invalid_argument` for other encodings or invalid gzip, and `too_large` above the ratio limit. */
 export function decodedBody(exchange: Exchange): AsyncIterable<Uint8Array> {
   const encoding = encodingOf(exchange);
   if (encoding === 'identity') return readBody(exchange);
@@ -21,7 +20,7 @@ export function decodedBody(exchange: Exchange): AsyncIterable<Uint8Array> {
   return gunzipped(exchange);
 }
 
-/** Whether the body is compressed, so that the length that the request declares is not that of the content. */
+/** Whether the body is compressed, in which case `Content-Length` is not the size of the content. */
 export function isEncoded(exchange: Exchange): boolean {
   return encodingOf(exchange) !== 'identity';
 }
@@ -36,11 +35,17 @@ async function* gunzipped(exchange: Exchange): AsyncGenerator<Uint8Array> {
     for await (const piece of throughZlib(readBody(exchange), createGunzip())) {
       decoded += piece.length;
       const allowed = limits.decodedBodyBytesFree + limits.decodedBodyRatioMax * exchange.bytesIn;
-      if (decoded > allowed) throw new CairnError('too_large', `${exchange.bytesIn} bytes of gzip hold too much`);
+      if (decoded > allowed)
+        throw new CairnError(
+          'too_large',
+          `the gzip body exceeds the maximum compression ratio after ${exchange.bytesIn} bytes`,
+        );
       yield piece;
     }
   } catch (error) {
     if (error instanceof CairnError) throw error;
-    throw new CairnError('invalid_argument', `the body is no gzip: ${(error as Error).message}`, { cause: error });
+    throw new CairnError('invalid_argument', `the body is not valid gzip: ${(error as Error).message}`, {
+      cause: error,
+    });
   }
 }

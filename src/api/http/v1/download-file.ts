@@ -1,5 +1,5 @@
-// GET and HEAD of a file's bytes: whole, compressed, conditional, or in parts. The tag is that of the version's manifest, so
-// that equal bytes have equal tags, whatever the files are called.
+// GET and HEAD of a file's content, with ranges, preconditions and gzip. The ETag is the manifest's hash, so it does
+// not depend on the file's name.
 
 import { constants, createGzip } from 'node:zlib';
 import contentDisposition from 'content-disposition';
@@ -25,7 +25,7 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
     etag: tag,
     'last-modified': lastModified(info.modifiedAt, exchange.clock.now()),
     'accept-ranges': 'bytes',
-    // The next version may come at any time.
+    // A new version can appear at any time.
     'cache-control': 'no-cache',
     'content-disposition': dispositionOf(info),
     'x-content-type-options': 'nosniff',
@@ -34,9 +34,9 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
   };
   const unmodified = respondToCondition(exchange, tag, headers, info.modifiedAt);
   if (unmodified !== undefined) return unmodified;
-  const takesParts = exchange.method === 'HEAD' || exchange.header('range') !== undefined;
-  if (!takesParts && prefersGzip(exchange.header('accept-encoding') ?? '')) {
-    // The same content in other bytes: a weak tag, and no parts.
+  const skipsGzip = exchange.method === 'HEAD' || exchange.header('range') !== undefined;
+  if (!skipsGzip && prefersGzip(exchange.header('accept-encoding') ?? '')) {
+    // A different representation of the same content: weak ETag, and no ranges.
     const encoded = {
       'content-type': contentType,
       'content-encoding': 'gzip',
@@ -51,14 +51,14 @@ export async function downloadFile(exchange: Exchange, random: Random, file: Ope
   return { ...head, body: piecesOf(partsOf(file, parts, exchange.signal)) };
 }
 
-/** Has browsers save the answer under the file's name. Headers are safe only in ASCII; newer clients read `filename*`. */
+/** Makes browsers save the response under the file's name: ASCII in `filename`, the exact name in `filename*`. */
 export function dispositionOf({ name }: Pick<FileInfo, 'name'>): string {
   return contentDisposition(name, { fallback: name.replace(/[^\x20-\x7e]/gu, '_') });
 }
 
 /**
- * Whether the client likes gzip better than plain bytes, as `gzip, identity;q=0.5` says. It is not enough to accept gzip: most
- * programs do so by default, and compressing costs more than sending.
+ * Whether the client ranks gzip above identity, as in `gzip, identity;q=0.5`. Merely accepting gzip is not enough: most
+ * clients do so by default, and compressing costs more than sending.
  */
 function prefersGzip(header: string): boolean {
   const weights = codingWeights(header);

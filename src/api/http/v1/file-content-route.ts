@@ -1,4 +1,4 @@
-// The route of a file's bytes, which workers serve, too.
+// The file download route, which worker threads also serve.
 
 import type { Random } from '../../../base/random.js';
 import type { FileService } from '../../../names/file/file-service.js';
@@ -8,7 +8,7 @@ import { versionQuery } from './schemas.js';
 
 export interface FileContentDeps {
   readonly files: Pick<FileService, 'open'>;
-  /** Makes boundaries between parts of answers. */
+  /** Generates multipart boundaries. */
   readonly random: Random;
 }
 
@@ -17,7 +17,7 @@ export function fileContentRoute({ files, random }: FileContentDeps): ApiRoute {
     method: 'GET',
     path: '/api/v1/files/{file_id}',
     need: 'read',
-    summary: 'The bytes of a file',
+    summary: 'Download a file',
     query: versionQuery,
     gives: 'application/octet-stream',
     handle: async ({ exchange, path, query }) =>

@@ -1,4 +1,4 @@
-// Routes of files: upload, download, what is known of them, their versions and chunks.
+// Routes for files, their versions and their chunks.
 
 import { Type } from '@sinclair/typebox';
 import { parseHash } from '../../../base/digest.js';
@@ -7,7 +7,7 @@ import type { Random } from '../../../base/random.js';
 import type { Cluster } from '../../../cluster/cluster.js';
 import type { FileService } from '../../../names/file/file-service.js';
 import { type ApiRoute, apiRoute } from './api-route.js';
-import { wrongParameter } from './check-shape.js';
+import { invalidParameter } from './check-shape.js';
 import { fileContentRoute } from './file-content-route.js';
 import {
   chunkData,
@@ -26,11 +26,11 @@ import { whenFile } from './when-file.js';
 export interface FileRoutesDeps {
   readonly files: FileService;
   readonly cluster: Pick<Cluster, 'refuseWrites' | 'copyCount'>;
-  /** Makes boundaries between parts of answers. */
+  /** Generates multipart boundaries. */
   readonly random: Random;
 }
 
-/** How many versions to keep: of the last, and one of each day, week or month. */
+/** How many versions to keep: the latest ones, and one per day, week or month. */
 const keepRule = {
   keep_last: Type.Optional(count),
   keep_daily: Type.Optional(count),
@@ -50,7 +50,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/files',
       need: 'read',
-      summary: 'The files, by name',
+      summary: 'List files, sorted by name',
       query: Type.Object({ ...pageQuery, prefix: Type.Optional(Type.String()) }),
       data: Type.Object({ ...pageData, files: Type.Array(listedFile) }),
       async handle({ query: { prefix, page, page_size: pageSize } }) {
@@ -62,7 +62,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/folders',
       need: 'read',
-      summary: 'The files and folders right below a prefix, by name: a slash in names ends a folder',
+      summary: 'List the files and folders directly under a prefix, sorted by name; "/" separates folders',
       query: Type.Object({
         prefix: Type.Optional(Type.String()),
         after: Type.Optional(Type.String()),
@@ -84,7 +84,7 @@ function collectionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       path: '/api/v1/files/stored',
       need: 'write',
       isConditional: true,
-      summary: 'Make a file, or its next version, of chunks that are stored already',
+      summary: 'Create a file or a new version from a manifest whose chunks are already stored',
       body: Type.Object({
         file_name: Type.String(),
         manifest: digest,
@@ -110,7 +110,7 @@ function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
       path: '/api/v1/files/{file_id}',
       need: 'delete',
       isConditional: true,
-      summary: 'Remove a file with all its versions',
+      summary: 'Delete a file and all its versions',
       async handle({ path, checkTag }) {
         await files.delete(path('file_id'), { when: whenFile(checkTag) });
       },
@@ -119,7 +119,7 @@ function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/files/{file_id}/info',
       need: 'read',
-      summary: 'What is known of a file',
+      summary: "Get a file's metadata",
       query: versionQuery,
       data: fileDetails,
       handle: async ({ path, query }) => fileDetailsData(await files.info(path('file_id'), query), cluster.copyCount()),
@@ -128,7 +128,7 @@ function contentRoutes({ files, cluster, random }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/files/{file_id}/chunks',
       need: 'read',
-      summary: 'The chunks of a file, in order',
+      summary: "List a file's chunks in order",
       query: Type.Object({ ...chunksQuery, version: Type.Optional(version) }),
       data: Type.Object({ ...pageData, chunks: Type.Array(listedChunk) }),
       async handle({ path, query: { page, page_size: pageSize, version } }) {
@@ -145,7 +145,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/files/{file_id}/versions',
       need: 'read',
-      summary: 'The versions of a file, the newest first',
+      summary: "List a file's versions, newest first",
       query: Type.Object(pageQuery),
       data: Type.Object({ ...pageData, versions: Type.Array(fileDetails) }),
       async handle({ path, query: { page, page_size: pageSize } }) {
@@ -158,12 +158,12 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       path: '/api/v1/files/{file_id}/versions/{version}/restore',
       need: 'write',
       isConditional: true,
-      summary: 'Make an earlier version the newest',
+      summary: 'Restore an earlier version by adding it as a new version',
       data: fileDetails,
       async handle({ path, checkTag }) {
         cluster.refuseWrites();
         const number = /^\d{1,15}$/.test(path('version')) ? Number(path('version')) : 0;
-        if (number === 0) throw wrongParameter('version', 'is no number of a version');
+        if (number === 0) throw invalidParameter('version', 'must be a positive integer');
         const when = whenFile(checkTag);
         return fileDetailsData(await files.restore(path('file_id'), number, { when }), cluster.copyCount());
       },
@@ -172,7 +172,7 @@ function versionRoutes({ files, cluster }: FileRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/files/{file_id}/versions/prune',
       need: 'delete',
-      summary: 'Remove versions that no rule keeps',
+      summary: 'Delete the versions that no keep rule selects; the latest is always kept',
       body: Type.Object({ ...keepRule, dry_run: Type.Optional(Type.Boolean()), before: Type.Optional(version) }),
       data: Type.Object({ versions: Type.Array(fileDetails), more: Type.Boolean() }),
       async handle({ path, body }) {

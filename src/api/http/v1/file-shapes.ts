@@ -1,4 +1,4 @@
-// Files as HTTP and LMOF show them: with the field names of the LumeoFS document, and some fields that it does not have.
+// The JSON form of files for HTTP and LMOF: the fields of the LumeoFS specification, plus some extensions.
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
@@ -23,7 +23,6 @@ const chunk = Type.Object(
   { $id: 'Chunk' },
 );
 
-/** One version of a file. */
 const shared = {
   file_id: fileId,
   file_name: Type.String(),
@@ -34,7 +33,11 @@ const shared = {
 };
 
 export const storedFile = Type.Object(
-  { ...shared, chunks: Type.Array(chunk, { description: 'the first ones' }), chunk_count: count },
+  {
+    ...shared,
+    chunks: Type.Array(chunk, { description: 'The first chunks of the file; chunk_count is the total' }),
+    chunk_count: count,
+  },
   { $id: 'StoredFile' },
 );
 
@@ -53,10 +56,10 @@ export const listedFile = Type.Object(shared, { $id: 'ListedFile' });
 
 export const listedChunk = chunk;
 
-/** A chunk of an unfinished upload. The last one may be only the beginning of a chunk. */
+/** A chunk of an unfinished upload. The last one may be incomplete. */
 export const receivedChunk = Type.Object(checked, { $id: 'ReceivedChunk' });
 
-/** The fields of a list's answer that say which page it is. */
+/** The pagination fields of a list response. */
 export function pageOf({ total, page, pageSize }: PageOf<unknown>): { total: number; page: number; page_size: number } {
   return { total, page, page_size: pageSize };
 }
@@ -76,7 +79,6 @@ export function storedFileData(file: StoredFile): Static<typeof storedFile> {
   return Object.assign(listedFileData(file), { chunks: file.chunks.map(chunkData), chunk_count: file.chunkCount });
 }
 
-/** `replicas`: how many copies of its chunks there are. */
 export function fileDetailsData(info: FileInfo, replicas: number): Static<typeof fileDetails> {
   return Object.assign(listedFileData(info), {
     chunk_count: info.chunkCount,

@@ -1,4 +1,4 @@
-// The route that stores one file from a form. Workers serve it, too, where the form is short.
+// The single-file upload route. Worker threads also serve it for short forms.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { Type } from '@sinclair/typebox';
@@ -15,7 +15,7 @@ import { whenFile } from './when-file.js';
 
 export interface FileUploadDeps {
   readonly files: Pick<FileService, 'upload'>;
-  /** Refuses before the body is read. Without it `files` refuses. */
+  /** Rejects a write before the body is read. If absent, `files` rejects it later. */
   readonly cluster?: Pick<Cluster, 'refuseWrites'>;
 }
 
@@ -25,7 +25,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
     path: '/api/v1/files',
     need: 'write',
     isConditional: true,
-    summary: 'Store a file, or a new version of the one that has its name',
+    summary: 'Upload a file, or a new version if the name exists',
     query: Type.Object(ifExistsQuery),
     takes: 'multipart/form-data',
     data: storedFile,
@@ -33,7 +33,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
       cluster?.refuseWrites();
       const copiesMin = wantedReplicas(exchange);
       const { fileName, contentType, whole, body, close } = await readOnlyFilePart(exchange, 'file');
-      // When all bytes are here, the file is stored whether the client stays or not.
+      // Once the whole body has arrived, store the file even if the client disconnects.
       const signal = whole === undefined ? exchange.signal : undefined;
       const options = { ifExists: query.if_exists, when: whenFile(checkTag), contentType, copiesMin, signal };
       return storedFileData(await files.upload(fileName, whole ?? body, options).finally(close));
@@ -41,7 +41,7 @@ export function fileUploadRoute({ files, cluster }: FileUploadDeps): ApiRoute {
   });
 }
 
-/** Whether the file of such a request is known to be short, and is stored on no condition but `if_exists`. */
+/** Whether the request declares a short, uncompressed body and has no precondition headers. */
 export function isShortForm(headers: IncomingHttpHeaders): boolean {
   return (
     Number(headers['content-length']) <= limits.packedBlobBytesMax &&

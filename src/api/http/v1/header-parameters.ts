@@ -1,15 +1,15 @@
-// The parameters of a header, as in `form-data; name="file"; filename="a.txt"`.
+// Parses header parameters, as in `form-data; name="file"; filename="a.txt"`.
 
 const parameter = /;\s*([^\s;=]+?)(\*?)\s*=\s*(?:"((?:[^"\\]|\\.)*)"?|([^;]*))/gs;
 
 /**
- * By lower-case name. In quotes, a backslash stands for itself unless a quote or another backslash follows: some clients send
- * paths of Windows as they are. A name that ends in `*` keeps that, since the name without it may be there as well. Its value,
- * percent-encoded behind a character set (RFC 8187), is decoded.
+ * Returns the parameters by lower-case name. In quotes, a backslash is literal unless a quote or a backslash follows,
+ * because some clients send Windows paths unescaped. An extended parameter (RFC 8187) is decoded, and keeps the `*` in
+ * its name, since the plain one may be present too.
  */
 export function headerParameters(header: string): Map<string, string> {
   const parameters = new Map<string, string>();
-  // `matchAll` would copy the expression for each header.
+  // `matchAll` would clone the regular expression on every call.
   for (let found = parameter.exec(header); found !== null; found = parameter.exec(header)) {
     const [, name, star, quoted, plain = ''] = found;
     const value = quoted === undefined ? plain.trim() : quoted.replace(/\\(["\\])/g, '$1');

@@ -1,4 +1,4 @@
-// Reads JSON from a request's body. The length is bounded, so that nothing large is parsed, and the shape is checked.
+// Reads a JSON request body, bounds its size before parsing, and validates it against a schema.
 
 import type { Static, TSchema } from '@sinclair/typebox';
 import { concatBytes } from '../../../base/bytes.js';
@@ -11,7 +11,7 @@ import type { Exchange } from '../exchange.js';
 import { checkShape } from './check-shape.js';
 import { decodedBody } from './decoded-body.js';
 
-/** `too_large` beyond `jsonBodyBytesMax`; `invalid_argument` for a body that is no JSON of this type, or not of this shape. */
+/** Throws `too_large` above `jsonBodyBytesMax`, and `invalid_argument` for a wrong media type, syntax or schema. */
 export async function readJson<Shape extends TSchema>(
   exchange: Exchange,
   shape: Shape,
@@ -19,7 +19,7 @@ export async function readJson<Shape extends TSchema>(
 ): Promise<Static<Shape>> {
   const type = exchange.header('content-type') ?? '';
   if (type.split(';', 1)[0]!.trim().toLowerCase() !== wanted) {
-    throw new CairnError('invalid_argument', `the body must be ${wanted}, not ${type || 'of no type'}`);
+    throw new CairnError('invalid_argument', `content-type must be ${wanted}, got ${type || 'none'}`);
   }
   const held = new HeldBytes(exchange.memory.messageBudget);
   void exchange.whenClosed.then(() => held.release());
@@ -28,16 +28,16 @@ export async function readJson<Shape extends TSchema>(
   for await (const piece of decodedBody(exchange)) {
     length += piece.length;
     if (length > limits.jsonBodyBytesMax) {
-      throw new CairnError('too_large', `a JSON body has at most ${limits.jsonBodyBytesMax} bytes`);
+      throw new CairnError('too_large', `a JSON body must be at most ${limits.jsonBodyBytesMax} bytes`);
     }
-    // As with RPCs, every request may hold a little without a charge.
+    // As with RPCs, a request's first bytes are not charged to the memory budget.
     if (length > limits.fastPathHeldBytesMax) held.take(piece.length);
     pieces.push(new Uint8Array(piece));
   }
   const bytes = concatBytes(pieces.runs);
   const fieldsCount = countJsonFields(bytes, limits.jsonBodyFieldsCountMax);
   if (fieldsCount > limits.jsonBodyFieldsCountMax) {
-    throw new CairnError('invalid_argument', `a JSON body has at most ${limits.jsonBodyFieldsCountMax} values`);
+    throw new CairnError('invalid_argument', `a JSON body must have at most ${limits.jsonBodyFieldsCountMax} values`);
   }
   held.take(Math.max(0, fieldsCount * limits.decodedFieldBytes - limits.fastPathHeldBytesMax));
   return checkShape(parseJson(bytes), shape);
@@ -47,6 +47,6 @@ function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (cause) {
-    throw new CairnError('invalid_argument', `the body is no JSON: ${(cause as Error).message}`, { cause });
+    throw new CairnError('invalid_argument', `the body is not valid JSON: ${(cause as Error).message}`, { cause });
   }
 }

@@ -1,5 +1,5 @@
-// Files in a `multipart/form-data` body (RFC 7578), one after the other. Those that are not here as a whole are streams that hold one
-// piece of the body at a time. Fields that are no files are skipped.
+// Reads the files of a `multipart/form-data` body (RFC 7578) in order, skipping other fields. A file that has not fully
+// arrived is streamed, one piece at a time.
 
 import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
@@ -9,18 +9,18 @@ import { decodedBody } from './decoded-body.js';
 import { headerParameters } from './header-parameters.js';
 
 export interface FilePart extends Pick<Part, 'whole' | 'body'> {
-  /** Name of the form's field; empty when it has none. */
+  /** The form field's name; empty if it has none. */
   readonly field: string;
-  /** As the client has sent it, with the path if there is one. */
+  /** As sent, including any path. */
   readonly fileName: string;
-  /** As the client has sent it, without parameters, or `text/plain` when it has sent none. */
+  /** As sent, without parameters. Defaults to `text/plain`. */
   readonly contentType: string;
 }
 
-/** `invalid_argument` for a body that is no such form, `too_large` for more than `filesMax` files or too many fields. */
+/** Throws `invalid_argument` for a malformed form, and `too_large` for too many files or fields. */
 export async function* readFileParts(exchange: Exchange, filesMax: number): AsyncGenerator<FilePart> {
   const reader = new MultipartReader(decodedBody(exchange), boundaryOf(exchange), malformed);
-  // A single file may be refused by its name, before any of its bytes have come. Many are answered at the end.
+  // A single file can be rejected by name before its content arrives. A batch responds only at the end.
   const next = () => reader.next(filesMax > 1);
   let files = 0;
   let fields = 0;
@@ -39,11 +39,11 @@ export async function* readFileParts(exchange: Exchange, filesMax: number): Asyn
 }
 
 export interface OnlyFilePart extends FilePart {
-  /** To be called when nothing more of the body will be read. */
+  /** Call when the body will not be read further. */
   close(): void;
 }
 
-/** The only file of a body. Its bytes end only when the rest of the body has been read and found in order. */
+/** Reads a form with exactly one file. Its stream ends only after the rest of the form has been validated. */
 export async function readOnlyFilePart(exchange: Exchange, field: string): Promise<OnlyFilePart> {
   const parts = readFileParts(exchange, 1);
   // Not awaited: the next piece of the body may come late or never.
@@ -63,11 +63,11 @@ export async function readOnlyFilePart(exchange: Exchange, field: string): Promi
 
 export function noSuchPart(field: string): CairnError {
   const subject = { kind: 'parameter', id: field } as const;
-  return new CairnError('invalid_argument', `a part named ${field} with a filename is expected`, { subject });
+  return new CairnError('invalid_argument', `expected a form part named ${field} with a filename`, { subject });
 }
 
 function malformed(how: string): CairnError {
-  return new CairnError('invalid_argument', `the body is no form: ${how}`);
+  return new CairnError('invalid_argument', `malformed multipart form: ${how}`);
 }
 
 function tooMany(what: string): CairnError {
@@ -77,19 +77,18 @@ function tooMany(what: string): CairnError {
 function boundaryOf(exchange: Exchange): string {
   const type = exchange.header('content-type') ?? '';
   if (!/^multipart\/form-data\s*(;|$)/i.test(type)) {
-    throw new CairnError('invalid_argument', `the body must be multipart/form-data, not ${type || 'of no type'}`);
+    throw new CairnError('invalid_argument', `content-type must be multipart/form-data, got ${type || 'none'}`);
   }
   const boundary = headerParameters(type).get('boundary');
-  if (!boundary) throw new CairnError('invalid_argument', `${type} names no boundary`);
+  if (!boundary) throw new CairnError('invalid_argument', `content-type ${type} has no boundary`);
   return boundary;
 }
 
-/** Undefined for a part that is no file. */
 function fileOf({ headers, whole, body }: Part): FilePart | undefined {
   const disposition = headers.get('content-disposition') ?? '';
   if (!/^form-data\s*;/i.test(disposition)) return undefined;
   const parameters = headerParameters(disposition);
-  // Counts before `filename` (RFC 6266), wherever it stands, and browsers escape nothing in it.
+  // `filename*` takes precedence over `filename` (RFC 6266), and browsers add no escapes to it.
   const encodedName = parameters.get('filename*');
   const fileName = encodedName ?? parameters.get('filename');
   if (fileName === undefined) return undefined;
@@ -109,9 +108,8 @@ function fileOf({ headers, whole, body }: Part): FilePart | undefined {
 }
 
 /**
- * Browsers write a quote or a line break in a file's name as `%22`, `%0D` and `%0A`, and a percent sign as it is (HTML,
- * "multipart form data"). Our own client writes names as they are, and marks them by the part's transfer encoding, which
- * browsers do not send.
+ * Browsers escape quotes and line breaks in file names as `%22`, `%0D` and `%0A`, but not the percent sign (HTML,
+ * "multipart form data"). Cairn's client sends names verbatim, and signals that with a transfer encoding header.
  */
 function unescaped(fileName: string): string {
   return fileName.replace(/%(22|0D|0A)/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));

@@ -1,4 +1,4 @@
-// The OpenAPI 3.1 document of the routes, made from their descriptions. Shapes that have a name are written once, under it.
+// Generates the OpenAPI 3.1 document from the route declarations.
 
 import type { TObject, TSchema } from '@sinclair/typebox';
 import type { ApiRoute } from './api-route.js';
@@ -14,7 +14,7 @@ export function openApiDocument(routes: readonly ApiRoute[], version: string): J
   }
   return {
     openapi: '3.1.0',
-    info: { title: 'Cairn files over HTTP', version },
+    info: { title: 'Cairn file API', version },
     paths,
     components: { schemas: Object.fromEntries(named) },
   };
@@ -27,8 +27,8 @@ function operation(route: ApiRoute, named: Map<string, unknown>): Json {
     parameters: [...pathParameters(route.path), ...queryParameters(route.query, named)],
     ...(body && { requestBody: { required: true, content: body } }),
     responses: {
-      200: { description: 'success', content: answerBody(route, named) },
-      default: { description: 'an error', content: { 'application/json': { schema: plain(errorBody, named) } } },
+      200: { description: 'Success', content: responseBody(route, named) },
+      default: { description: 'Error', content: { 'application/json': { schema: plain(errorBody, named) } } },
     },
   };
 }
@@ -38,7 +38,7 @@ function requestBody({ takes, body }: ApiRoute, named: Map<string, unknown>): Js
   return body && { 'application/json': { schema: plain(body, named) } };
 }
 
-function answerBody({ gives, data }: ApiRoute, named: Map<string, unknown>): Json {
+function responseBody({ gives, data }: ApiRoute, named: Map<string, unknown>): Json {
   if (gives !== undefined) return { [gives]: {} };
   const properties = { code: { const: 0 }, message: { const: 'success' }, ...(data && { data: plain(data, named) }) };
   return { 'application/json': { schema: { type: 'object', properties, required: Object.keys(properties) } } };
@@ -58,7 +58,7 @@ function queryParameters(query: TObject | undefined, named: Map<string, unknown>
   }));
 }
 
-/** A shape as plain JSON Schema: named ones become references, and are gathered. */
+/** Converts to plain JSON Schema. A schema with an `$id` is added to `named` and replaced by a reference. */
 function plain(value: unknown, named: Map<string, unknown>): unknown {
   if (Array.isArray(value)) return value.map((each) => plain(each, named));
   if (typeof value !== 'object' || value === null) return value;

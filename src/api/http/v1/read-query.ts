@@ -1,17 +1,16 @@
-// The parameters of a URL's query, checked against their shape: whole numbers and texts, each at most once. Parameters that the
-// route does not know are ignored.
+// Parses and validates a URL's query: integers and strings, each at most once. Unknown parameters are ignored.
 
 import type { Static, TObject } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
-import { checkShape, wrongParameter } from './check-shape.js';
+import { checkShape, invalidParameter } from './check-shape.js';
 
-/** `invalid_argument` with the name of the parameter that is wrong. */
+/** Throws `invalid_argument` naming the invalid parameter. */
 export function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: Shape): Static<Shape> {
   const values: Record<string, string | number> = {};
   for (const [name, { type }] of Object.entries(shape.properties)) {
     const [value, ...more] = sent.getAll(name);
     if (value === undefined) continue;
-    if (more.length > 0) throw wrongParameter(name, 'stands there more than once');
+    if (more.length > 0) throw invalidParameter(name, 'must not be repeated');
     values[name] = type === 'integer' ? wholeNumber(name, value) : value;
   }
   return checkShape(Value.Default(shape, values), shape);
@@ -19,6 +18,6 @@ export function readQuery<Shape extends TObject>(sent: URLSearchParams, shape: S
 
 function wholeNumber(name: string, text: string): number {
   const number = /^[-+]?\d+$/.test(text) ? Number(text) : Number.NaN;
-  if (!Number.isSafeInteger(number)) throw wrongParameter(name, 'is no whole number');
+  if (!Number.isSafeInteger(number)) throw invalidParameter(name, 'must be an integer');
   return number;
 }

@@ -1,10 +1,9 @@
-// Compresses or decompresses the bytes of a source piece by piece, as they are asked for. Nothing is read ahead but what the
-// streams themselves buffer.
+// Pipes an async iterable through a zlib transform, with backpressure: only the streams' own buffers read ahead.
 
 import { Readable, type Transform } from 'node:stream';
 import { limits } from '../../../base/limits.js';
 
-/** Throws the errors of the source and of the transform as they are. Destroys both streams in the end, also after an error. */
+/** Rethrows the errors of the source and the transform unchanged. Always destroys both streams. */
 export async function* throughZlib(
   source: AsyncIterable<Uint8Array>,
   transform: Transform,

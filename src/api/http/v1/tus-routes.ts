@@ -1,5 +1,5 @@
-// The tus protocol, version 1.0 (tus.io), over the same upload sessions as upload-routes.ts. `@tus/server` speaks it; requests
-// and answers pass through here, so that bodies are read, and errors are answered, as everywhere else.
+// The tus 1.0 protocol (tus.io), on the same upload sessions as upload-routes.ts. `@tus/server` implements it. This
+// adapter makes it read bodies and report errors like all other routes.
 
 import { ReadableStream } from 'node:stream/web';
 import { type Locker, Server } from '@tus/server';
@@ -10,13 +10,13 @@ import { readBody } from '../request-body.js';
 import { type HttpResponse, Refusal } from '../response.js';
 import type { Route } from '../router.js';
 import { wantedReplicas } from '../write-blob.js';
-import { copiesMetadata, TusStore } from './tus-store.js';
+import { replicasMetadataKey, TusStore } from './tus-store.js';
 import type { UploadRoutesDeps } from './upload-routes.js';
 
 const path = '/api/v1/tus';
 const version = '1.0.0';
 
-/** The upload sessions themselves make sure that only one request at a time appends to them. */
+/** Upload sessions do their own locking. */
 const noLocks: Locker = { newLock: () => ({ lock: async () => {}, unlock: async () => {} }) };
 
 export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
@@ -26,10 +26,10 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     path,
     datastore: store,
     locker: noLocks,
-    // Without the host, since clients may know this server by several names. `handle` makes it relative to the request.
+    // Omit the host, since clients may reach this server by several names. `handle` makes it relative to the request.
     relativeLocation: true,
     maxSize: limits.blobBytesMax,
-    // The front alone decides about other origins.
+    // The dispatcher handles CORS.
     allowedOrigins: () => false,
     onUploadFinish: async (_request, { id }) => ({ headers: { 'X-File-Id': (await uploads.complete(id)).fileId } }),
     onResponseError(request, error) {
@@ -39,9 +39,9 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
   });
 
   async function handle(exchange: Exchange, method: string): Promise<HttpResponse> {
-    const asked = exchange.header('tus-resumable') ?? 'nothing of it';
-    if (asked !== version && !['GET', 'HEAD', 'OPTIONS'].includes(method)) {
-      const refusal = new CairnError('failed_precondition', `this server speaks tus ${version}, the client ${asked}`);
+    const requested = exchange.header('tus-resumable') ?? 'none';
+    if (requested !== version && !['GET', 'HEAD', 'OPTIONS'].includes(method)) {
+      const refusal = new CairnError('failed_precondition', `Tus-Resumable must be ${version}, got ${requested}`);
       throw new Refusal(refusal, { 'tus-resumable': version, 'tus-version': version });
     }
     if (method === 'POST' || method === 'PATCH') cluster.refuseWrites();
@@ -54,16 +54,16 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
     return { status: response.status, headers, body: Buffer.from(text) };
   }
 
-  /** The handlers for a path where tus takes these methods. POST has one on every path, since it may stand for another method. */
-  const methodsOf = (taken: readonly string[]): Route['methods'] => {
+  /** The handlers for a path on which tus supports these methods. POST is always routed, for method overrides. */
+  const methodsOf = (supported: readonly string[]): Route['methods'] => {
     const serve = async (exchange: Exchange) => {
       const method = methodOf(exchange);
-      if (taken.includes(method)) return handle(exchange, method);
-      const allow = taken.join(', ');
-      throw new Refusal(new CairnError('unimplemented', `this takes ${allow}`), { allow }, 405);
+      if (supported.includes(method)) return handle(exchange, method);
+      const allow = supported.join(', ');
+      throw new Refusal(new CairnError('unimplemented', `method not allowed: use ${allow}`), { allow }, 405);
     };
-    const needs = { GET: 'read', OPTIONS: 'public', PATCH: 'write', DELETE: 'write', POST: 'write' } as const;
-    const served = Object.entries(needs).filter(([method]) => method === 'POST' || taken.includes(method));
+    const permissions = { GET: 'read', OPTIONS: 'public', PATCH: 'write', DELETE: 'write', POST: 'write' } as const;
+    const served = Object.entries(permissions).filter(([method]) => method === 'POST' || supported.includes(method));
     return Object.fromEntries(served.map(([method, need]) => [method, { need, handle: serve }]));
   };
   const collection = methodsOf(['POST', 'OPTIONS']);
@@ -74,24 +74,24 @@ export function tusRoutes({ uploads, cluster }: UploadRoutesDeps): Route[] {
   ];
 }
 
-/** The method that the client means. Some clients can send nothing but POST, and name the method in a header. */
+/** Applies `X-HTTP-Method-Override`, for clients that can only send POST. */
 function methodOf(exchange: Exchange): string {
   const { method } = exchange;
   return method === 'POST' ? (exchange.header('x-http-method-override')?.toUpperCase() ?? method) : method;
 }
 
-/** The request for `@tus/server`, with only those headers that the protocol needs. */
+/** Builds the request for `@tus/server`, with only the headers that the protocol uses. */
 function webRequest(exchange: Exchange, method: string): Request {
   const headers = new Headers();
   for (const name of Object.keys(exchange.request.headers)) {
     if (/^(upload|content)-/.test(name)) headers.set(name, exchange.header(name)!);
   }
   headers.set('tus-resumable', version);
-  // Some clients write a space behind the comma, and joining two header lines adds one.
+  // Some clients put a space after the comma, and joining two header lines adds one.
   const metadata = (headers.get('upload-metadata') ?? '').split(',').map((pair) => pair.trim());
-  const copies = wantedReplicas(exchange);
-  // `@tus/server` hands the store nothing else of the request.
-  if (copies !== undefined) metadata.push(`${copiesMetadata} ${btoa(`${copies}`)}`);
+  const replicas = wantedReplicas(exchange);
+  // Metadata is the only part of the request that `@tus/server` passes to the store.
+  if (replicas !== undefined) metadata.push(`${replicasMetadataKey} ${btoa(`${replicas}`)}`);
   const pairs = metadata.filter((pair) => pair !== '').join(',');
   if (pairs !== '') headers.set('upload-metadata', pairs);
   const hasBody = method === 'POST' || method === 'PATCH';
@@ -99,7 +99,7 @@ function webRequest(exchange: Exchange, method: string): Request {
   return new Request(`http://localhost${exchange.path}`, { method, headers, ...body });
 }
 
-/** The headers to pass on. The length is counted again when the answer is sent, and the front decides who may read it. */
+/** The headers to forward. The length is recomputed on sending, and the dispatcher sets the CORS headers. */
 function headersOf(response: Response): Record<string, string> {
   const kept = [...response.headers].filter(
     ([name]) => !/^(content-(length|type)|connection|access-control-.*)$/.test(name),
@@ -107,7 +107,7 @@ function headersOf(response: Response): Record<string, string> {
   return Object.fromEntries(kept);
 }
 
-/** When `@tus/server` itself refuses, there is a status and a text; when an upload session does, there is an error of ours. */
+/** `@tus/server` fails with a status and a text, whereas an upload session throws an `Error`. */
 function refusalOf(failure: unknown, status: number, text: string, headers: Record<string, string>): Refusal {
   if (failure instanceof Error) return new Refusal(failure, headers);
   return new Refusal(new CairnError(codeOf[status] ?? 'invalid_argument', text.trim()), headers, status);

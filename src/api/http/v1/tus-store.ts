@@ -1,6 +1,6 @@
-// Upload sessions in the form of a store for `@tus/server`. An upload has the id of its session, so that a client may send one
-// part over tus and the next over the other routes. A session whose last byte has come is completed at once, and again whenever
-// a client asks for it: if the server was killed in between, the file is made when the client comes back.
+// Adapts upload sessions to the store interface of `@tus/server`. A tus upload has its session's id, so a client can
+// mix tus with the other upload routes. A session is completed after its last byte, and again on every lookup, so that
+// if the server crashed in between, the file is created when the client returns.
 
 import type { Readable } from 'node:stream';
 import { DataStore, Upload } from '@tus/server';
@@ -9,8 +9,8 @@ import { CairnError } from '../../../base/errors.js';
 import { limits } from '../../../base/limits.js';
 import type { UploadInfo, UploadSessions } from '../../../names/file/session/upload-sessions.js';
 
-/** The name under which the metadata of a new upload say on how many nodes it must be. It is not kept with the others. */
-export const copiesMetadata = 'cairn-copies';
+/** The metadata key that carries the minimum number of replicas. It is removed before the metadata is stored. */
+export const replicasMetadataKey = 'cairn-copies';
 
 export class TusStore extends DataStore {
   readonly #uploads: UploadSessions;
@@ -23,13 +23,13 @@ export class TusStore extends DataStore {
 
   override async create(upload: Upload): Promise<Upload> {
     const { filename, name, filetype, type } = upload.metadata ?? {};
-    // When the client gives no name, the id that `@tus/server` has made for the upload becomes the name.
+    // Without a name from the client, use the id that `@tus/server` generated.
     const fileName = filename ?? name ?? upload.id;
-    const { [copiesMetadata]: copies, ...metadata } = upload.metadata ?? {};
+    const { [replicasMetadataKey]: replicas, ...metadata } = upload.metadata ?? {};
     const options = {
       contentType: filetype ?? type ?? undefined,
       metadata: upload.metadata && metadata,
-      copiesMin: copies ? Number(copies) : undefined,
+      copiesMin: replicas ? Number(replicas) : undefined,
     };
     const session = await this.#uploads.create(fileName, upload.size!, options);
     upload.id = session.uploadId;
@@ -39,7 +39,6 @@ export class TusStore extends DataStore {
   override async getUpload(uploadId: string): Promise<Upload> {
     const session = await this.#find(uploadId);
     if (session === undefined || session.offset === session.size) {
-      // The session is complete, or has all its bytes and only needs completing.
       const { size, name, metadata = { filename: name } } = await this.#uploads.complete(uploadId);
       return new Upload({ id: uploadId, size, offset: size, metadata });
     }
@@ -49,13 +48,13 @@ export class TusStore extends DataStore {
       size,
       offset,
       metadata: metadata ?? { filename: name, filetype: contentType },
-      // `@tus/server` counts the time to the expiration from this date.
+      // `@tus/server` computes the expiry from this date.
       creation_date: formatTime(expiresAt - limits.uploadLifeMilliseconds),
     });
   }
 
   override async write(stream: Readable, uploadId: string, offset: number): Promise<number> {
-    // The upload is complete, since `getUpload` has completed it, and nothing follows its last byte.
+    // `getUpload` has completed the upload, so there is nothing left to write.
     if ((await this.#find(uploadId)) === undefined) return offset;
     return (await this.#uploads.append(uploadId, offset, stream)).offset;
   }

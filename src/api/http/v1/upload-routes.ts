@@ -1,5 +1,5 @@
-// Routes of uploads that resume. The offset of an upload session says how many bytes are durable. Parts may have any length up to
-// the session's `chunk_size`, which has nothing to do with the chunks of the store.
+// Routes for resumable uploads. A session's offset counts its durable bytes. A part may have any length up to the
+// session's `chunk_size`, which is unrelated to the chunks of the store.
 
 import { type Static, Type } from '@sinclair/typebox';
 import { formatTime } from '../../../base/clock.js';
@@ -11,7 +11,7 @@ import type { Exchange } from '../exchange.js';
 import { declaredBytes } from '../request-body.js';
 import { wantedReplicas } from '../write-blob.js';
 import { type ApiRoute, apiRoute, type CheckTag, dataTag } from './api-route.js';
-import { wrongParameter } from './check-shape.js';
+import { invalidParameter } from './check-shape.js';
 import { decodedBody, isEncoded } from './decoded-body.js';
 import { pageOf, receivedChunk, storedFile, storedFileData } from './file-shapes.js';
 import { chunksQuery, count, oneOf, pageData, pageQuery, time } from './schemas.js';
@@ -30,13 +30,22 @@ const uploadSession = Type.Object(
     upload_id: Type.String(),
     file_name: Type.String(),
     file_size: count,
-    uploaded_size: Type.Integer({ minimum: 0, description: 'bytes that are durable: the offset of the next part' }),
-    chunk_size: Type.Union([count, Type.Null()], { description: 'most bytes of one part; null for any number' }),
+    uploaded_size: Type.Integer({
+      minimum: 0,
+      description: 'Bytes durably stored, which is the offset of the next part',
+    }),
+    chunk_size: Type.Union([count, Type.Null()], {
+      description: 'Maximum size of one part in bytes; null if unlimited',
+    }),
     created_at: time,
     expires_at: time,
     if_exists: ifExists,
-    sender: Type.Union([sender, Type.Null()], { description: 'who sent last, as they call themselves' }),
-    copies: Type.Union([count, Type.Null()], { description: 'on how many servers all of it must be; null for most' }),
+    sender: Type.Union([sender, Type.Null()], {
+      description: 'Name given by the last client that created or appended to the upload; null if it gave none',
+    }),
+    copies: Type.Union([count, Type.Null()], {
+      description: 'Minimum number of replicas for the uploaded data; null for a majority',
+    }),
   },
   { $id: 'UploadSession' },
 );
@@ -51,7 +60,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'POST',
       path: '/api/v1/uploads',
       need: 'write',
-      summary: 'Begin an upload that can be resumed',
+      summary: 'Start a resumable upload',
       body: Type.Object({
         file_name: Type.String(),
         file_size: Type.Integer({ minimum: 0 }),
@@ -73,7 +82,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/uploads',
       need: 'read',
-      summary: 'Uploads that are not complete',
+      summary: 'List unfinished uploads',
       query: Type.Object(pageQuery),
       data: Type.Object({ ...pageData, uploads: Type.Array(uploadSession) }),
       async handle({ query: { page, page_size: pageSize } }) {
@@ -85,7 +94,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/uploads/{upload_id}',
       need: 'read',
-      summary: 'How far an upload is',
+      summary: "Get an upload's progress",
       data: uploadSession,
       handle: async ({ path }) => sessionData(await uploads.info(path('upload_id'))),
     }),
@@ -94,7 +103,7 @@ function sessionRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}',
       need: 'write',
       isConditional: true,
-      summary: 'Give an upload up',
+      summary: 'Abort an upload',
       async handle({ path, checkTag }) {
         await uploads.abort(path('upload_id'), { when: whenUpload(checkTag) });
       },
@@ -108,7 +117,7 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       method: 'GET',
       path: '/api/v1/uploads/{upload_id}/chunks',
       need: 'read',
-      summary: 'Checksums of all bytes that an upload has so far, in order',
+      summary: 'List the sizes and checksums of the chunks received so far, in order',
       query: Type.Object(chunksQuery),
       data: Type.Object({ ...pageData, chunks: Type.Array(receivedChunk) }),
       async handle({ path, query: { page, page_size: pageSize } }) {
@@ -122,11 +131,15 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}',
       need: 'write',
       isConditional: true,
-      summary: 'Send the next part',
+      summary: 'Append the next part to an upload',
       query: Type.Object({
-        offset: Type.Integer({ minimum: 0, description: 'where the part begins' }),
-        sender: Type.Optional(Type.String({ ...sender, description: 'what its sender calls itself' })),
-        after: Type.Optional(Type.String({ ...sender, description: 'who must have sent last' })),
+        offset: Type.Integer({ minimum: 0, description: 'Byte offset of the part; must equal uploaded_size' }),
+        sender: Type.Optional(
+          Type.String({ ...sender, description: 'A name that the client chooses to identify itself' }),
+        ),
+        after: Type.Optional(
+          Type.String({ ...sender, description: 'Fail with a conflict unless the previous sender had this name' }),
+        ),
       }),
       takes: 'application/octet-stream',
       data: uploadSession,
@@ -143,7 +156,7 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
       path: '/api/v1/uploads/{upload_id}/complete',
       need: 'write',
       isConditional: true,
-      summary: 'Make the file of an upload whose bytes are all there; again within a day, the same answer',
+      summary: 'Complete an upload and create its file; retries within a day return the same result',
       data: storedFile,
       async handle({ path, checkTag }) {
         cluster.refuseWrites();
@@ -153,18 +166,17 @@ function partRoutes({ uploads, cluster }: UploadRoutesDeps): ApiRoute[] {
   ];
 }
 
-/** The conditions of a request that changes an upload are checked against the tag that GET answers for it. */
+/** Checks a request's preconditions against the ETag that GET returns for the upload. */
 function whenUpload(checkTag: CheckTag | undefined) {
   return checkTag && ((current: UploadInfo) => checkTag(dataTag(sessionData(current))));
 }
 
-/** Refuses a part that is too long by its declared length, before any of it is read. */
+/** Rejects an oversized part by its declared length, before reading it. */
 function refuseLongPart(exchange: Exchange, { size, partBytesMax = size }: UploadInfo, offset: number): void {
   if (isEncoded(exchange)) return;
   const bytes = declaredBytes(exchange) ?? 0;
-  if (bytes > partBytesMax)
-    throw wrongParameter('chunk_size', `allows ${partBytesMax} bytes, and the part has ${bytes}`);
-  if (offset + bytes > size) throw wrongParameter('file_size', `is ${size}, and the part ends at ${offset + bytes}`);
+  if (bytes > partBytesMax) throw invalidParameter('chunk_size', `is ${partBytesMax}, but the part has ${bytes} bytes`);
+  if (offset + bytes > size) throw invalidParameter('file_size', `is ${size}, but the part ends at ${offset + bytes}`);
 }
 
 function sessionData(info: UploadInfo): Static<typeof uploadSession> {

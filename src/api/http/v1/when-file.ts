@@ -1,4 +1,4 @@
-// The conditions of a request that changes a file are checked against its latest version.
+// Checks a request's preconditions against the file's latest version.
 
 import type { Condition } from '../../../names/file/version-adder.js';
 import { blobTag } from '../conditions.js';

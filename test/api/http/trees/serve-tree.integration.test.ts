@@ -32,7 +32,7 @@ afterEach(async () => {
   expect(store.misuses).toBe(0);
 });
 
-/** Stores a tree's nodes; its files are there when they were made by `kept`. */
+/** Stores a tree's nodes. The contents of its files are present only if `kept` created them. */
 async function planted(items: readonly TreeItem[]): Promise<string> {
   const { digest } = await buildTree(sorted(items), async (_, bytes) => void (await store.write(bytes)));
   return hashHex(digest.hash);
@@ -146,11 +146,11 @@ const rows: Row[] = [
 
 describe.each<HttpVersion>(['h1', 'h2'])('files of a tree over %s', (version) => {
   it.each(rows)('$method $path $headers is $status', async ({ path, status, want, content, code, ...asked }) => {
-    const answer = await ask(version, `${served.url}/trees/${tree}${path}`, asked);
-    expect(answer.status).toBe(status);
-    if (want !== undefined) expect(answer.headers).toMatchObject(want);
-    if (content !== undefined) expect(answer.body.equals(Buffer.from(content))).toBe(true);
-    if (code !== undefined) expect(JSON.parse(answer.body.toString())).toMatchObject({ code });
+    const response = await ask(version, `${served.url}/trees/${tree}${path}`, asked);
+    expect(response.status).toBe(status);
+    if (want !== undefined) expect(response.headers).toMatchObject(want);
+    if (content !== undefined) expect(response.body.equals(Buffer.from(content))).toBe(true);
+    if (code !== undefined) expect(JSON.parse(response.body.toString())).toMatchObject({ code });
   });
 
   it.each([
@@ -159,7 +159,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('files of a tree over %s', (version) =>
     { path: '/site?q', location: '/site/' },
     { path: '/to-site', location: '/to-site/' },
     { path: '/nothing', location: '/nothing/' },
-  ])('"$path" is sent on to "$location"', async ({ path, location }) => {
+  ])('"$path" redirects to "$location"', async ({ path, location }) => {
     const { status, headers } = await ask(version, `${served.url}/trees/blake3:${tree.toUpperCase()}${path}`);
     expect([status, headers.location]).toEqual([308, location === '' ? `./${tree}/` : `.${location}`]);
   });
@@ -168,7 +168,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('files of a tree over %s', (version) =>
     { path: '/plain/', names: ['one', 'two'] },
     { path: '/nothing/', names: [] },
     { path: '/folder-index/', names: ['index.html'] },
-  ])('lists $path, which has no page of its own', async ({ path, names }) => {
+  ])('lists $path, which has no index.html', async ({ path, names }) => {
     const url = `${served.url}/trees/${tree}${path}`;
     const { status, headers, body } = await ask(version, url);
     expect(status).toBe(200);
@@ -204,7 +204,7 @@ describe('a tree by its name', () => {
     { path: '@docs@1/a.txt', content: 'old' },
     { path: `@docs@${new Date().toISOString().slice(0, 10)}/a.txt`, content: 'text' },
     { path: '@%C3%9Cbung%20%221%22/a.txt', content: 'text' },
-  ])('is served at $path, and never for good', async ({ path, content }) => {
+  ])('is served at $path, and is never cached as immutable', async ({ path, content }) => {
     const { status, headers, body } = await named(path);
     expect([status, body.toString()]).toEqual([200, content]);
     expect(headers).toMatchObject({ ...askAgain, etag: tagOf(content) });
@@ -212,7 +212,7 @@ describe('a tree by its name', () => {
     expect([again.status, again.headers['cache-control']]).toEqual([304, 'no-cache']);
   });
 
-  it('leads on by its name, lists its directories, and is archived under it', async () => {
+  it('keeps its name in redirects, listings and archives', async () => {
     const { status, headers } = await named('@docs@2/d');
     expect([status, headers]).toMatchObject([308, { ...askAgain, location: './d/' }]);
     expect((await named('@docs/d/')).headers).toMatchObject(askAgain);
@@ -242,19 +242,19 @@ describe('trees that cannot be served', () => {
   const absolute = encodeNode(leaf(file('/etc/passwd')));
   it.each([
     { name: 'absent', bytes: undefined, status: 404 },
-    { name: 'no tree', bytes: Buffer.from('text'), status: 400 },
+    { name: 'not a tree', bytes: Buffer.from('text'), status: 400 },
     { name: 'too large for a node', bytes: random.bytes(100_000), status: 400 },
     { name: 'out of order', bytes: swapped, status: 400 },
-    { name: 'with a link that climbs out', bytes: climbing, status: 400 },
+    { name: 'with a symlink that escapes the tree', bytes: climbing, status: 400 },
     { name: 'with an absolute path', bytes: absolute, status: 400 },
   ])('$name', async ({ bytes, status }) => {
     if (bytes !== undefined) await store.write(bytes);
     const name = hashHex(digestBlob(bytes ?? random.bytes(9)).hash);
     for (const path of ['', '/', '/a', '/out', '//etc/passwd', '.tar']) {
-      const answer = await ask('h1', `${served.url}/trees/${name}${path}`);
-      expect(answer.status).toBe(path.startsWith('//') ? 404 : status);
-      expect(JSON.parse(answer.body.toString())).toMatchObject({ code: expect.any(String) });
-      expect(answer.headers['cache-control']).toBe('no-store');
+      const response = await ask('h1', `${served.url}/trees/${name}${path}`);
+      expect(response.status).toBe(path.startsWith('//') ? 404 : status);
+      expect(JSON.parse(response.body.toString())).toMatchObject({ code: expect.any(String) });
+      expect(response.headers['cache-control']).toBe('no-store');
     }
   });
 
@@ -264,18 +264,18 @@ describe('trees that cannot be served', () => {
     }
   });
 
-  it('a claim of another size than the blob has', async () => {
+  it("with a file whose size differs from its blob's", async () => {
     const { digest } = await store.write(Buffer.from('claimed'));
-    const lying = await planted([{ ...file('a'), digest: { ...digest, size: 6 } }]);
+    const wrongSize = await planted([{ ...file('a'), digest: { ...digest, size: 6 } }]);
     for (const method of ['GET', 'HEAD']) {
-      expect((await ask('h1', `${served.url}/trees/${lying}/a`, { method })).status).toBe(404);
+      expect((await ask('h1', `${served.url}/trees/${wrongSize}/a`, { method })).status).toBe(404);
     }
-    expect((await ask('h1', `${served.url}/trees/${lying}.tar`)).status).toBe(404);
+    expect((await ask('h1', `${served.url}/trees/${wrongSize}.tar`)).status).toBe(404);
   });
 });
 
-describe('the guard of a loopback server', () => {
-  it('lets a page load its own parts, and not act without an origin', async () => {
+describe('the origin check of a loopback server', () => {
+  it('lets a page load its resources, but not make changes from a null origin', async () => {
     const own = { 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'no-cors' };
     const { status } = await ask('h1', `${served.url}/trees/${tree}/site/style.css`, { headers: own });
     expect(status).toBe(200);
@@ -292,7 +292,7 @@ describe('the guard of a loopback server', () => {
 describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
   const url = (name: string) => `${served.url}/trees/${name}.tar`;
 
-  it('hold the tree, under a tag of their own', async () => {
+  it('contain the tree, and have their own ETag', async () => {
     const small = await planted([await kept('a', 'A'), await kept('b/c', 'C'), emptyDirectory('d'), link('l', 'b/c')]);
     const { status, headers, body } = await ask(version, url(small));
     expect(status).toBe(200);
@@ -312,11 +312,11 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
     expect([ranged.status, ranged.body.length]).toEqual([200, body.length]);
   });
 
-  it('of a tree with a missing blob or node do not begin', async () => {
+  it('are rejected up front if a blob or node is missing', async () => {
     const items = [await kept('a', random.bytes(200_000)), file('b', 'not here')];
-    const answer = await ask(version, url(await planted(items)));
-    expect(answer.status).toBe(404);
-    expect(JSON.parse(answer.body.toString())).toMatchObject({
+    const response = await ask(version, url(await planted(items)));
+    expect(response.status).toBe(404);
+    expect(JSON.parse(response.body.toString())).toMatchObject({
       code: 'not_found',
       message: expect.stringContaining(hashHex(digestBlob(Buffer.from('not here')).hash)),
     });
@@ -331,7 +331,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
     expect((await ask(version, url(hashHex(digest.hash)), { method: 'HEAD' })).status).toBe(404);
   });
 
-  it('are broken off at an error, and never look whole', async () => {
+  it('are aborted on an error, and never appear complete', async () => {
     const big = await planted([await kept('a', random.bytes(2_000_000)), await kept('b', random.bytes(2_000_000))]);
     let reads = 0;
     store.beforeRead = () => {
@@ -340,7 +340,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
     await expect(ask(version, url(big))).rejects.toThrow();
   });
 
-  it('that fail before their first byte are proper errors', async () => {
+  it('return an error response if they fail before the first byte', async () => {
     const big = await planted([await kept('a', random.bytes(2_000_000))]);
     const { size } = (await store.stat([digestOf(big)]))[0]!;
     store.beforeRead = () => {
@@ -354,7 +354,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
     expect([status, JSON.parse(body.toString()).code]).toEqual([500, 'corrupt']);
   });
 
-  it('release everything when the client leaves', async () => {
+  it('release all resources when the client disconnects', async () => {
     const items = await Promise.all([...Array(40).keys()].map((i) => kept(`f${i}`, random.bytes(1_000_000))));
     const big = await planted(items);
     let bytesRead = 0;
@@ -375,7 +375,7 @@ describe.each<HttpVersion>(['h1', 'h2'])('archives over %s', (version) => {
   });
 });
 
-it('an archive tells its length over HTTP/1.0, where one that was broken off would look whole', async () => {
+it('an archive has a length over HTTP/1.0, where truncation is otherwise undetectable', async () => {
   const name = await planted([
     await kept('a', 'text'),
     emptyDirectory('b'),
@@ -436,7 +436,7 @@ async function entriesOf(archive: Buffer): Promise<string[]> {
   return found;
 }
 
-/** Asks, and takes nothing but the first piece. */
+/** Sends a request, and reads only the first piece of the response. */
 async function beginDownload(version: HttpVersion, path: string): Promise<() => void> {
   if (version === 'h1') {
     const socket = connect(served.port, '127.0.0.1');

@@ -1,4 +1,4 @@
-// Archives against the system's own tar, and what happens when one cannot be finished.
+// Checks archives against the system's tar, and their behavior on errors.
 
 import { execFile } from 'node:child_process';
 import { chmod, lstat, mkdtemp, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises';
@@ -41,7 +41,7 @@ async function archived(items: readonly TreeItem[]): Promise<Buffer> {
   return Buffer.concat(pieces);
 }
 
-/** What tar makes of an archive: each path with its type, mode, time and content or target. */
+/** Extracts an archive with tar, and returns each path's type, mode, time, and content or target. */
 async function extracted(archive: Buffer): Promise<Map<string, string>> {
   const directory = await mkdtemp(join(tmpdir(), 'cairn-tar-'));
   try {
@@ -100,7 +100,7 @@ async function everything(): Promise<TreeItem[]> {
 }
 
 describe('an archive', () => {
-  it('is read by tar as what it was made of', async () => {
+  it('extracts to the original tree', async () => {
     const items = await everything();
     const want = new Map<string, string>();
     for (const item of items) {
@@ -129,7 +129,7 @@ describe('an archive', () => {
     expect((await archived(items)).equals(await archived(items))).toBe(true);
   });
 
-  it('of nothing is an empty one', async () => {
+  it('of an empty tree is empty', async () => {
     expect(await archived([])).toEqual(Buffer.alloc(1024));
     expect((await extracted(await archived([]))).size).toBe(0);
   });
@@ -157,7 +157,7 @@ describe('an archive that cannot be finished', () => {
     }
   });
 
-  it('fails with the entries', async () => {
+  it('fails if listing the entries fails', async () => {
     const some = await file('a', random.bytes(100));
     const items = (async function* () {
       yield some;
@@ -194,7 +194,7 @@ describe('an archive that cannot be finished', () => {
   });
 });
 
-it('reads no further than its reader takes, and a bounded number of files ahead', async () => {
+it('applies backpressure, and prefetches a bounded number of files', async () => {
   const items: TreeItem[] = [];
   for (let i = 0; i < 100; i++) items.push(await file(`${i}`, random.bytes(i === 0 ? 20_000_000 : 200_000)));
   let bytesRead = 0;

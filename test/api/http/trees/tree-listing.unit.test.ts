@@ -14,7 +14,7 @@ async function readerOf(items: readonly TreeItem[]): Promise<{ reader: TreeReade
 }
 
 describe('listDirectory', () => {
-  it('tells of each entry what a tree knows', async () => {
+  it('lists all attributes of each entry', async () => {
     const run: TreeItem = { ...file('d/run', 'run'), executable: true, readonly: true, modifiedAt: 1500 };
     const { reader } = await readerOf([run, file('d/é'), link('d/l', '../x'), emptyDirectory('d/e'), file('d/s/f')]);
     const { digest } = file('d/é');
@@ -40,7 +40,7 @@ describe('listDirectory', () => {
     expect(await listDirectory((await readerOf([])).reader, '')).toEqual({ entries: [], goesOn: false });
   });
 
-  itRandom('finds what a look at every entry finds', 5, async (random) => {
+  itRandom('matches a scan of all entries', 5, async (random) => {
     const items = randomItems(random, random.between(1, 400));
     const { reader } = await readerOf(items);
     const directories = new Map<string, Set<string>>([['', new Set()]]);
@@ -58,7 +58,7 @@ describe('listDirectory', () => {
     }
   });
 
-  it('passes over what lies in directories, and is not led astray by their neighbours', async () => {
+  it('skips the contents of subdirectories, but not their neighbors', async () => {
     const below = Array.from({ length: 20_000 }, (_, i) => file(`d/x/${i}`));
     const { reader, shelf } = await readerOf([...below, file('d/x!'), file('d/x0'), file('d/x00'), file('d/y')]);
     shelf.reads = [];
@@ -67,7 +67,7 @@ describe('listDirectory', () => {
     expect(shelf.reads.length).toBeLessThan(12);
   });
 
-  it('ends where it gets long, and says so', async () => {
+  it('truncates a long listing, and reports it', async () => {
     const many = Array.from({ length: limits.treeListingCountMax + 1 }, (_, i) => file(`${i}`));
     const full = await listDirectory((await readerOf(many)).reader, '');
     expect([full.entries.length, full.goesOn]).toEqual([limits.treeListingCountMax, true]);

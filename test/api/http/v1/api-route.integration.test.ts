@@ -59,23 +59,23 @@ afterAll(() => served.close());
 async function call(method: string, path: string, body?: string | Uint8Array, extra: Record<string, string> = {}) {
   const headers = { ...(body !== undefined && { 'content-type': 'application/json' }), ...extra };
   const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-  const answer = await ask('h1', `${served.url}${path}`, { method, headers, body: bytes });
-  return { status: answer.status, headers: answer.headers, body: JSON.parse(answer.body.toString()) };
+  const response = await ask('h1', `${served.url}${path}`, { method, headers, body: bytes });
+  return { status: response.status, headers: response.headers, body: JSON.parse(response.body.toString()) };
 }
 
-describe('an answer', () => {
-  it('has an envelope around its data', async () => {
+describe('a response', () => {
+  it('wraps its data in an envelope', async () => {
     const { status, headers, body } = await call('POST', '/api/sums', '{"numbers": [1, 2]}');
     expect([status, body]).toEqual([200, { code: 0, message: 'success', data: 3 }]);
     expect(headers).toMatchObject({ 'content-type': 'application/json', 'cache-control': 'no-store' });
   });
 
-  it('has no data where there is none', async () => {
+  it('omits data if there is none', async () => {
     const { body } = await call('DELETE', '/api/things/a%2Fb/parts/1');
     expect(body).toEqual({ code: 0, message: 'success' });
   });
 
-  it('is an error with number, name and time', async () => {
+  it('reports an error with code, name and time', async () => {
     const { status, body } = await call('DELETE', '/api/things/x/parts/%C3%A9');
     expect(status).toBe(404);
     expect(body).toEqual({
@@ -90,12 +90,12 @@ describe('an answer', () => {
   it.each([
     { name: 'no such path', method: 'GET', path: '/api/none', status: 404, code: 1001 },
     { name: 'no such method', method: 'POST', path: '/api/pages', status: 405, code: 1001 },
-    { name: 'a path that is no text', method: 'DELETE', path: '/api/things/%ff/parts/1', status: 400, code: 1001 },
-    { name: 'a fault of ours', method: 'GET', path: '/api/fault', status: 500, code: 4001 },
-  ])('is one for $name', async ({ method, path, status, code }) => {
-    const answer = await call(method, path);
-    expect([answer.status, answer.body.code]).toEqual([status, code]);
-    expect(JSON.stringify(answer.body)).not.toContain('secret');
+    { name: 'a path that is not UTF-8', method: 'DELETE', path: '/api/things/%ff/parts/1', status: 400, code: 1001 },
+    { name: 'a server fault', method: 'GET', path: '/api/fault', status: 500, code: 4001 },
+  ])('is an error for $name', async ({ method, path, status, code }) => {
+    const response = await call(method, path);
+    expect([response.status, response.body.code]).toEqual([status, code]);
+    expect(JSON.stringify(response.body)).not.toContain('secret');
   });
 });
 
@@ -155,20 +155,20 @@ describe('a JSON body', () => {
     { name: 'deep', body: '['.repeat(500_000), status: 400 },
     { name: 'deep and closed', body: '['.repeat(400_000) + ']'.repeat(400_000), status: 400 },
     {
-      name: 'deep where it is looked at',
+      name: 'deeply nested in a validated field',
       body: `{"numbers": ${'['.repeat(60_000)}${']'.repeat(60_000)}}`,
       status: 400,
       parameter: 'numbers',
     },
     { name: 'too long', body: `{"numbers": [${' '.repeat(limits.jsonBodyBytesMax)}]}`, status: 413 },
-    { name: 'no UTF-8', body: Buffer.from([0x22, 0xff, 0x22]), status: 400 },
+    { name: 'invalid UTF-8', body: Buffer.from([0x22, 0xff, 0x22]), status: 400 },
     { name: 'a bomb', body: gzipSync(Buffer.alloc(100_000_000, ' ')), encoding: 'gzip', status: 413 },
-    { name: 'no gzip', body: '{"numbers": [1]}', encoding: 'gzip', status: 400 },
+    { name: 'invalid gzip', body: '{"numbers": [1]}', encoding: 'gzip', status: 400 },
   ])('is refused: $name', async ({ body, status, parameter, encoding }) => {
     const extra: Record<string, string> = encoding === undefined ? {} : { 'content-encoding': encoding };
-    const answer = await call('POST', '/api/sums', body, extra);
-    expect([answer.status, answer.body.code]).toEqual([status, 1001]);
-    expect(answer.body.details.parameter).toBe(parameter);
+    const response = await call('POST', '/api/sums', body, extra);
+    expect([response.status, response.body.code]).toEqual([status, 1001]);
+    expect(response.body.details.parameter).toBe(parameter);
     expect((await call('POST', '/api/sums', '{"numbers": [1, 2]}')).body.data).toBe(3);
   });
 

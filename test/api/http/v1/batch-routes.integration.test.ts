@@ -42,7 +42,7 @@ describe('a batch upload', () => {
     expect(results?.[4]?.details?.file_id).toBe(results?.[0]?.data?.file_id);
   });
 
-  it('makes versions of files of one name when that is said', async () => {
+  it('stores repeated names as versions on request', async () => {
     const body = formOf({ name: 'twice', content: 'one' }, { name: 'twice', content: 'two' });
     const { data } = await upload(body, '?if_exists=version');
     expect(data?.results).toMatchObject([{ data: { version: 1 } }, { data: { version: 2 } }]);
@@ -54,7 +54,7 @@ describe('a batch upload', () => {
     expect(results).toMatchObject([{ code: 1003, error: 'FILE_ALREADY_EXISTS' }, { code: 0 }]);
   });
 
-  it('without files, or cut off, is refused', async () => {
+  it('is rejected if it is empty or truncated', async () => {
     const body = formOf({ name: 'cut-1', content: 'x' }, { name: 'cut-2', content: large });
     for (const each of [formOf(), body.subarray(0, -100)]) {
       expect(await upload(each)).toMatchObject({ status: 400, code: 1001 });
@@ -71,12 +71,12 @@ describe('a batch download', () => {
     const body = formOf({ name: 'x "y" 文', content: large }, { name: 'e', content: '' });
     const results = (await upload(body)).data?.results as unknown as { data: JsonObject }[];
     const [first, empty] = results.map(({ data }) => String(data.file_id)) as [string, string];
-    const answer = await download([first, 'f_none', 'a\r\nb\ud800', empty, first]);
-    expect([answer.status, answer.headers['content-type']]).toEqual([
+    const response = await download([first, 'f_none', 'a\r\nb\ud800', empty, first]);
+    expect([response.status, response.headers['content-type']]).toEqual([
       200,
       expect.stringMatching(/^multipart\/mixed; boundary=/),
     ]);
-    const parts = partsOf(answer);
+    const parts = partsOf(response);
     expect(parts.map(({ headers }) => [headers['x-file-id'], headers['x-code']])).toEqual([
       [first, '0'],
       ['f_none', '1002'],
@@ -94,7 +94,7 @@ describe('a batch download', () => {
     expect(parts[3]!.body.length).toBe(0);
   });
 
-  it('tells of damage', async () => {
+  it('reports damage', async () => {
     const results = (await upload(formOf({ name: 'd', content: 'damaged' }))).data?.results;
     const { file_id: id, chunks } = (results as unknown as { data: JsonObject }[])[0]!.data;
     await server.ask('DELETE', `/blobs/${String(chunks?.[0]?.chunk_id).slice(2)}?force=true`);
@@ -103,7 +103,7 @@ describe('a batch download', () => {
   });
 
   it.each([[undefined], [[]], ['f_x'], [[1]], [new Array(1001).fill('f_x')]])('is refused for %j', async (fileIds) => {
-    const answer = await download(fileIds);
-    expect([answer.status, JSON.parse(answer.body.toString()).code]).toEqual([400, 1001]);
+    const response = await download(fileIds);
+    expect([response.status, JSON.parse(response.body.toString()).code]).toEqual([400, 1001]);
   });
 });

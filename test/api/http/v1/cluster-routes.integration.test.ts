@@ -11,14 +11,14 @@ const whole = expect.any(Number);
 let server: FileServer;
 beforeAll(async () => {
   server = await FileServer.start({ nodeId: 'n 1' });
-  // No file has it: it is a blob, and no chunk.
+  // A plain blob, which is not a chunk of any file.
   await server.ask('POST', '/blobs', { body: bytes });
 });
 afterAll(() => server.close());
 
 const maintenance = '/api/v1/nodes/n%201/maintenance';
 
-describe('a node alone', () => {
+describe('a single node', () => {
   it('is a healthy cluster', async () => {
     const { data } = await server.call('GET', '/api/v1/cluster/status');
     expect(data).toEqual({
@@ -41,7 +41,7 @@ describe('a node alone', () => {
   });
 
   it.each(['', '?type=master', '?type=datanode', '?type=datanode&status=online', '?page=1&page_size=500'])(
-    'is the only one of /nodes%s',
+    'is the only result of /nodes%s',
     async (query) => {
       const { data } = await server.call('GET', `/api/v1/nodes${query}`);
       expect(data).toMatchObject({ total: 1, page: 1, page_size: query.includes('500') ? 100 : 20 });
@@ -61,7 +61,7 @@ describe('a node alone', () => {
     },
   );
 
-  it.each(['?status=offline', '?status=maintenance', '?page=2'])('is none of /nodes%s', async (query) => {
+  it.each(['?status=offline', '?status=maintenance', '?page=2'])('is not listed in /nodes%s', async (query) => {
     expect((await server.call('GET', `/api/v1/nodes${query}`)).data?.nodes).toEqual([]);
   });
 
@@ -69,7 +69,7 @@ describe('a node alone', () => {
     expect(await server.call('GET', `/api/v1/nodes${query}`)).toMatchObject({ status: 400, code: 1001 });
   });
 
-  it('leads itself', async () => {
+  it('is its own leader', async () => {
     const { data } = await server.call('GET', '/api/v1/raft/status');
     const index = Number(data?.commit_index);
     expect(data).toEqual({
@@ -85,7 +85,7 @@ describe('a node alone', () => {
 });
 
 describe('maintenance', () => {
-  it('refuses what is new, outlives a restart, and ends', async () => {
+  it('rejects writes, survives a restart, and can be ended', async () => {
     const put = async (text: string) => (await server.ask('POST', '/blobs', { body: Buffer.from(text) })).status;
     expect((await server.call('POST', maintenance)).data).toMatchObject({ node_id: 'n 1', status: 'maintenance' });
     expect(await put('one')).toBe(503);
@@ -93,7 +93,7 @@ describe('maintenance', () => {
     expect(await put('one')).toBe(503);
     expect((await server.call('GET', '/api/v1/nodes?status=maintenance')).data?.total).toBe(1);
     expect((await server.call('GET', '/api/v1/cluster/status')).data?.status).toBe('degraded');
-    // What is there can still be read.
+    // Existing data remains readable.
     expect((await server.ask('GET', `/blobs/${chunkId.slice(2)}`)).status).toBe(200);
     for (let again = 0; again < 2; again++) {
       expect((await server.call('DELETE', maintenance)).data).toMatchObject({ status: 'online' });
@@ -103,7 +103,7 @@ describe('maintenance', () => {
     expect(await put('two')).toBe(201);
   });
 
-  it.each(['POST', 'DELETE'])('%s knows no other node', async (method) => {
+  it.each(['POST', 'DELETE'])('%s fails for an unknown node', async (method) => {
     expect(await server.call(method, '/api/v1/nodes/n%202/maintenance')).toMatchObject({
       status: 404,
       code: 1005,
@@ -117,7 +117,7 @@ describe('maintenance', () => {
 describe('recovery', () => {
   const start = (json: unknown) => server.call('POST', '/api/v1/recovery/start', { json });
 
-  it('verifies chunks that are here', async () => {
+  it('verifies stored chunks', async () => {
     const { data } = await start({ chunk_ids: [chunkId, chunkId], priority: 'high' });
     const taskId = String(data?.task_id);
     expect(data).toMatchObject({
@@ -130,7 +130,7 @@ describe('recovery', () => {
       .toMatchObject({ status: 'completed', verified_chunks: 2, lost_chunks: [], started_at: time });
   });
 
-  it.each([`c_${'0'.repeat(64)}`, 'c_abc123', '', chunkId.slice(2)])('knows no chunk %j', async (id) => {
+  it.each([`c_${'0'.repeat(64)}`, 'c_abc123', '', chunkId.slice(2)])('fails for the unknown chunk %j', async (id) => {
     expect(await start({ chunk_ids: [chunkId, id] })).toMatchObject({
       status: 404,
       code: 1004,
@@ -149,13 +149,13 @@ describe('recovery', () => {
     expect(await start(json)).toMatchObject({ status: 400, code: 1001, error: 'INVALID_PARAMETER' });
   });
 
-  it('knows no other task', async () => {
+  it('fails for an unknown task', async () => {
     expect((await server.call('GET', '/api/v1/recovery/t_0')).status).toBe(404);
   });
 });
 
 describe('rebalancing', () => {
-  it('is idle, and done at once', async () => {
+  it('is idle, and completes immediately', async () => {
     await server.restart();
     const idle = { status: 'idle', progress: 0, migrated_chunks: 0, total_chunks: 0, started_at: null };
     expect((await server.call('GET', '/api/v1/rebalance/status')).data).toMatchObject(idle);

@@ -1,4 +1,4 @@
-// Downloads whose client leaves, or takes nothing, over a store that counts what is open.
+// Downloads whose client disconnects or stalls, over a store that counts open handles.
 
 import { connect as http2Connect } from 'node:http2';
 import { connect } from 'node:net';
@@ -22,8 +22,8 @@ beforeAll(async () => {
   };
   served = await serve(store);
   const body = formOf({ name: 'large', content });
-  const answer = await ask('h1', `${served.url}/api/v1/files`, { method: 'POST', headers: formHeaders, body });
-  const { data } = JSON.parse(answer.body.toString()) as { data: { file_id: string } };
+  const response = await ask('h1', `${served.url}/api/v1/files`, { method: 'POST', headers: formHeaders, body });
+  const { data } = JSON.parse(response.body.toString()) as { data: { file_id: string } };
   path = `/api/v1/files/${data.file_id}`;
 });
 beforeEach(() => {
@@ -37,7 +37,7 @@ afterAll(() => served.server.close());
 
 const batch = () => JSON.stringify({ file_ids: [path.split('/').at(-1), 'f_none', path.split('/').at(-1)] });
 
-/** Begins one of the downloads and reads its first bytes. The answer leaves. */
+/** Starts a download and reads its first bytes. Returns a function that disconnects. */
 async function begin(version: 'h1' | 'h2', kind: 'file' | 'batch' | 'gzip'): Promise<() => void> {
   const method = kind === 'batch' ? 'POST' : 'GET';
   const target = kind === 'batch' ? '/api/v1/files/batch/download' : path;
@@ -64,27 +64,27 @@ async function begin(version: 'h1' | 'h2', kind: 'file' | 'batch' | 'gzip'): Pro
 }
 
 describe.each(['h1', 'h2'] as const)('over %s', (version) => {
-  it.each(['file', 'batch', 'gzip'] as const)('a client that takes nothing makes us read little: %s', async (kind) => {
+  it.each(['file', 'batch', 'gzip'] as const)('a stalled client causes little read-ahead: %s', async (kind) => {
     const leave = await begin(version, kind);
     let before = -1;
     while (before !== bytesRead) {
       before = bytesRead;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
-    // What lies between it and the store: buffers of two sockets and a window.
+    // Allow for two socket buffers and a flow control window.
     expect(bytesRead).toBeLessThan(10 << 20);
     leave();
     await expect.poll(() => store.openHandles).toBe(0);
   });
 
-  it.each(['file', 'batch', 'gzip'] as const)('a client that leaves leaves nothing open: %s', async (kind) => {
+  it.each(['file', 'batch', 'gzip'] as const)('a client that disconnects leaves no blob open: %s', async (kind) => {
     for (let i = 0; i < 5; i++) (await begin(version, kind))();
     await expect.poll(() => store.openHandles).toBe(0);
-    const answer = await ask(version, served.url + path);
-    expect(Buffer.compare(answer.body, content)).toBe(0);
+    const response = await ask(version, served.url + path);
+    expect(Buffer.compare(response.body, content)).toBe(0);
   });
 
-  it('an upload and a download go through', async () => {
+  it('an upload and a download succeed', async () => {
     const body = formOf({ name: `again over ${version}`, content: content.subarray(0, 3_000_000) });
     const uploaded = await ask(version, `${served.url}/api/v1/files`, { method: 'POST', headers: formHeaders, body });
     const { data } = JSON.parse(uploaded.body.toString()) as { data: { file_id: string } };

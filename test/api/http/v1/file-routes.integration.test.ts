@@ -18,13 +18,13 @@ const time = expect.stringMatching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ$/);
 const upload = (file: FormFile, query = '') =>
   server.call('POST', `/api/v1/files${query}`, { headers: formHeaders, body: formOf(file) });
 
-/** Uploads and answers with the id. */
+/** Uploads a file, and returns its id. */
 async function stored(name: string, content: string | Uint8Array): Promise<string> {
   return String((await upload({ name, content })).data?.file_id);
 }
 
 describe('an upload', () => {
-  it('is answered with the file and its chunks', async () => {
+  it('returns the file and its chunks', async () => {
     const { status, code, message, data } = await upload({ name: 'test.txt', content: 'Hello LumeoFS' });
     expect([status, code, message]).toEqual([200, 0, 'success']);
     const content = Buffer.from('Hello LumeoFS');
@@ -48,7 +48,7 @@ describe('an upload', () => {
     });
   });
 
-  it('is refused when it is to be on more servers than there are', async () => {
+  it('is rejected if it requires more replicas than there are nodes', async () => {
     const send = (copies: string) => {
       const headers = { ...formHeaders, 'cairn-copies': copies };
       return server.call('POST', '/api/v1/files', { headers, body: formOf({ name: 'on two', content: 'twice' }) });
@@ -73,7 +73,7 @@ describe('an upload', () => {
   });
 
   it.each(['../../etc/passwd', 'a/b', '/', '..', 'C:\\x', '文件.txt', 'line\\nfeed', ' ', 'é'.repeat(100)])(
-    'may be called %j, which is a name and no path',
+    'accepts the name %j, which is not treated as a path',
     async (name) => {
       expect((await upload({ name, content: 'x' })).data?.file_name).toBe(name);
     },
@@ -92,14 +92,14 @@ describe('an upload', () => {
     expect(refused).toMatchObject({ status: 400, code: 1001, details: { parameter: 'if_exists' } });
   });
 
-  it('that is cut off leaves nothing', async () => {
+  it('stores nothing if it is truncated', async () => {
     const body = formOf({ name: 'cut', content: 'x'.repeat(100_000) });
     for (const length of [body.length - 8, body.length - 1000, 120]) {
-      const answer = await server.call('POST', '/api/v1/files', {
+      const response = await server.call('POST', '/api/v1/files', {
         headers: formHeaders,
         body: body.subarray(0, length),
       });
-      expect(answer).toMatchObject({ status: 400, code: 1001 });
+      expect(response).toMatchObject({ status: 400, code: 1001 });
     }
     expect((await server.call('GET', '/api/v1/files?prefix=cut')).data?.total).toBe(0);
   });
@@ -167,11 +167,11 @@ describe('a download', () => {
     headers = (await server.ask('GET', path)).headers;
   });
 
-  it.each(['h1', 'h2'] as const)('has the whole, over %s', async (version) => {
-    const answer = await server.ask('GET', path, { version });
-    expect(answer.status).toBe(200);
-    expect(Buffer.compare(answer.body, content)).toBe(0);
-    expect(answer.headers).toMatchObject({
+  it.each(['h1', 'h2'] as const)('returns the whole file over %s', async (version) => {
+    const response = await server.ask('GET', path, { version });
+    expect(response.status).toBe(200);
+    expect(Buffer.compare(response.body, content)).toBe(0);
+    expect(response.headers).toMatchObject({
       'content-type': 'application/octet-stream',
       'content-length': String(content.length),
       'content-disposition': 'attachment; filename="some \\"file\\".bin"',
@@ -180,10 +180,10 @@ describe('a download', () => {
     });
   });
 
-  it.each(['h1', 'h2'] as const)('of HEAD has the same head, over %s', async (version) => {
-    const answer = await server.ask('HEAD', path, { version });
-    expect([answer.status, answer.body.length]).toEqual([200, 0]);
-    expect(answer.headers).toMatchObject({ etag: headers.etag, 'content-length': String(content.length) });
+  it.each(['h1', 'h2'] as const)('returns the same headers for HEAD over %s', async (version) => {
+    const response = await server.ask('HEAD', path, { version });
+    expect([response.status, response.body.length]).toEqual([200, 0]);
+    expect(response.headers).toMatchObject({ etag: headers.etag, 'content-length': String(content.length) });
   });
 
   it.each([
@@ -192,14 +192,14 @@ describe('a download', () => {
     { range: 'bytes=2499990-', want: [2_499_990, 2_500_000] },
     { range: 'bytes=-5', want: [2_499_995, 2_500_000] },
     { range: 'bytes=100-99999999', want: [100, 2_500_000] },
-  ])('may be a part: $range', async ({ range, want: [start, end] }) => {
-    const answer = await server.ask('GET', path, { headers: { range } });
-    expect(answer.status).toBe(206);
-    expect(answer.headers['content-range']).toBe(`bytes ${start}-${end! - 1}/${content.length}`);
-    expect(Buffer.compare(answer.body, content.subarray(start, end))).toBe(0);
+  ])('supports the range $range', async ({ range, want: [start, end] }) => {
+    const response = await server.ask('GET', path, { headers: { range } });
+    expect(response.status).toBe(206);
+    expect(response.headers['content-range']).toBe(`bytes ${start}-${end! - 1}/${content.length}`);
+    expect(Buffer.compare(response.body, content.subarray(start, end))).toBe(0);
   });
 
-  it('may be several parts', async () => {
+  it('supports multiple ranges', async () => {
     const {
       status,
       headers: head,
@@ -209,13 +209,13 @@ describe('a download', () => {
     expect(body.includes(content.subarray(0, 10)) && body.includes(content.subarray(1_000_000, 1_000_010))).toBe(true);
   });
 
-  it('has no parts outside', async () => {
-    const answer = await server.ask('GET', path, { headers: { range: 'bytes=2500000-' } });
-    expect([answer.status, answer.headers['content-range']]).toEqual([416, 'bytes */2500000']);
-    expect(JSON.parse(answer.body.toString())).toMatchObject({ code: 1001, error: 'INVALID_PARAMETER' });
+  it('rejects a range outside the file', async () => {
+    const response = await server.ask('GET', path, { headers: { range: 'bytes=2500000-' } });
+    expect([response.status, response.headers['content-range']]).toEqual([416, 'bytes */2500000']);
+    expect(JSON.parse(response.body.toString())).toMatchObject({ code: 1001, error: 'INVALID_PARAMETER' });
   });
 
-  it('is compressed for those who prefer that', async () => {
+  it('is compressed if the client prefers gzip', async () => {
     const get = (coding: string, more = {}) =>
       server.ask('GET', path, { headers: { 'accept-encoding': coding, ...more } });
     const packed = await get('gzip, identity;q=0.5');
@@ -244,7 +244,7 @@ describe('a download', () => {
     expect((await get('gzip, identity;q=0', tagged)).status).toBe(304);
   });
 
-  it('may have conditions', async () => {
+  it('supports preconditions', async () => {
     const { etag } = headers as { etag: string };
     const status = async (conditions: Record<string, string>) =>
       (await server.ask('GET', path, { headers: conditions })).status;
@@ -270,12 +270,12 @@ describe('a download', () => {
 
   it('may be empty', async () => {
     const empty = `/api/v1/files/${await stored('empty', '')}`;
-    const answer = await server.ask('GET', empty, { headers: { range: 'bytes=0-' } });
-    expect([answer.status, answer.headers['content-length'], answer.body.length]).toEqual([200, '0', 0]);
+    const response = await server.ask('GET', empty, { headers: { range: 'bytes=0-' } });
+    expect([response.status, response.headers['content-length'], response.body.length]).toEqual([200, '0', 0]);
     expect((await server.call('GET', `${empty}/info`)).data).toMatchObject({ file_size: 0, chunk_count: 0 });
   });
 
-  it('with damage is an error, or breaks off', async () => {
+  it('of a damaged file fails or is aborted', async () => {
     const { data } = await server.call('GET', `${path}/chunks`);
     const chunks = data?.chunks as unknown as JsonObject[];
     const last = String(chunks.at(-1)?.chunk_id).slice(2);
@@ -286,8 +286,8 @@ describe('a download', () => {
   });
 });
 
-describe('what is known of a file', () => {
-  it('is its info', async () => {
+describe('file metadata', () => {
+  it('is returned by /info', async () => {
     const id = await stored('info.txt', 'Hello LumeoFS');
     expect((await server.call('GET', `/api/v1/files/${id}/info`)).data).toEqual({
       file_id: id,
@@ -312,13 +312,13 @@ describe('what is known of a file', () => {
     { method: 'GET', path: '/versions' },
     { method: 'POST', path: '/versions/1/restore' },
     { method: 'DELETE', path: '' },
-  ])('is an error where there is none: $method …$path', async ({ method, path }) => {
+  ])('is not found for an unknown file: $method …$path', async ({ method, path }) => {
     for (const id of ['f_0123456789abcdef', 'x', '%00', 'f_'.padEnd(1000, '0')]) {
-      const answer = await server.ask(method, `/api/v1/files/${id}${path}`);
-      expect(answer.status).toBe(404);
+      const response = await server.ask(method, `/api/v1/files/${id}${path}`);
+      expect(response.status).toBe(404);
       if (method === 'HEAD') continue;
       const details = { file_id: decodeURIComponent(id), timestamp: time };
-      expect(JSON.parse(answer.body.toString())).toMatchObject({
+      expect(JSON.parse(response.body.toString())).toMatchObject({
         code: 1002,
         message: 'file not found',
         error: 'FILE_NOT_FOUND',
@@ -327,7 +327,7 @@ describe('what is known of a file', () => {
     }
   });
 
-  it('ends with the file', async () => {
+  it('is deleted with the file', async () => {
     const path = `/api/v1/files/${await stored('gone', 'x')}`;
     const deleted = await server.ask('DELETE', path);
     expect([deleted.status, JSON.parse(deleted.body.toString())]).toEqual([200, { code: 0, message: 'success' }]);
@@ -366,7 +366,7 @@ describe('versions', () => {
     expect(page.data).toMatchObject({ total: 3, versions: [{ version: 1 }] });
   });
 
-  it('go by rule', async () => {
+  it('are pruned by rule', async () => {
     const path = `/api/v1/files/${await stored('old', 'one')}`;
     for (const text of ['two', 'three']) await stored('old', text);
     const prune = (json: object) => server.call('POST', `${path}/versions/prune`, { json });
@@ -384,7 +384,7 @@ describe('versions', () => {
     expect(await server.call('GET', `${path}/info?version=2`)).toMatchObject({ status: 404 });
   });
 
-  it.each(['4', '0', '-1', 'x', '99999999999999999999'])('have no number %s', async (number) => {
+  it.each(['4', '0', '-1', 'x', '99999999999999999999'])('reject the number %s', async (number) => {
     const path = `/api/v1/files/${await stored('n', 'x')}`;
     const wanted = number === '4' ? { status: 404, code: 1002 } : { status: 400, code: 1001 };
     expect(await server.call('POST', `${path}/versions/${number}/restore`)).toMatchObject(wanted);
@@ -393,7 +393,7 @@ describe('versions', () => {
 });
 
 describe('the list', () => {
-  it('is sorted, paged and cut to a prefix', async () => {
+  it('is sorted, paginated and filtered by prefix', async () => {
     for (const name of ['l-3', 'l-1', 'l-2', 'L-1', 'm-1']) await stored(name, name);
     const names = async (query: string) => {
       const { data = {} as JsonObject } = await server.call('GET', `/api/v1/files?${query}`);

@@ -8,7 +8,7 @@ import { type ServedRoutes, serveRoutes } from '../../../support/api-routes.js';
 import { ask } from '../../../support/http-client.js';
 import { itRandom } from '../../../support/it-random.js';
 
-/** Most bytes of one part that were taken so far while a slow reader slept. */
+/** The most bytes of one part that were consumed while a slow reader slept. */
 let taken = 0;
 /** Called with every piece. */
 let onPiece: () => Promise<void> | void = () => {};
@@ -85,13 +85,13 @@ const file = (name: string, content: string) => part(`name="file"; filename="${n
 
 async function post(path: string, body: string | Uint8Array, extra: Record<string, string> = {}) {
   const bytes = typeof body === 'string' ? Buffer.from(body) : body;
-  const answer = await ask('h1', `${served.url}${path}`, {
+  const response = await ask('h1', `${served.url}${path}`, {
     method: 'POST',
     headers: { ...headers, ...extra },
     body: bytes,
   });
-  const { code, data, message } = JSON.parse(answer.body.toString());
-  return { status: answer.status, code, data, message };
+  const { code, data, message } = JSON.parse(response.body.toString());
+  return { status: response.status, code, data, message };
 }
 
 describe('files of a form', () => {
@@ -123,7 +123,7 @@ describe('files of a form', () => {
       want: [['file', '文 x', '1']],
     },
     {
-      name: 'names for new readers and for old ones',
+      name: 'names in both filename and filename*',
       body: `${part(`name=file; filename*=utf-8''%C3%A9%2522; filename="=?utf-8?B?w6k=?="`, '1')}--b--`,
       want: [['file', 'é%22', '1']],
     },
@@ -145,14 +145,14 @@ describe('files of a form', () => {
     expect(await post('/api/one', body, { 'content-encoding': 'gzip' })).toMatchObject({ status: 200, data: 100_000 });
   });
 
-  itRandom('are the bytes that were sent, however they are cut', 20, async (random) => {
+  itRandom('arrive intact, however the body is split', 20, async (random) => {
     const content = Buffer.from(random.bytes(random.below(200_000)));
     const body = Buffer.concat([Buffer.from(file('a', '|').split('|')[0]!), content, Buffer.from('\r\n--b--\r\n')]);
     const { data } = await post('/api/all', body);
     expect(data).toEqual([['file', 'a', content.toString('latin1')]]);
   });
 
-  it('may be passed over', async () => {
+  it('can be skipped', async () => {
     const body = `${file('a', 'x'.repeat(300_000))}${file('b', 'y'.repeat(300_000))}--b--`;
     expect(await post('/api/names', body)).toMatchObject({ status: 200, data: ['a', 'b'] });
     expect(await post('/api/none', body.replace('"b"', '"c"'))).toMatchObject({ status: 200, data: 'a' });
@@ -181,7 +181,7 @@ describe('files of a form', () => {
       heard += String(data);
     });
     const closed = new Promise((resolve) => socket.once('close', resolve));
-    // What the reader did not take stays with the sender, the buffers of the system aside.
+    // Apart from OS buffers, unread data stays with the sender.
     let left = -1;
     while (pieces === 0 || left !== socket.writableLength) {
       left = socket.writableLength;
@@ -196,12 +196,12 @@ describe('files of a form', () => {
   });
 });
 
-describe('bodies that are not as they should be', () => {
+describe('invalid bodies', () => {
   const whole = `${file('a', 'hello')}--b--`;
   it.each([
     { name: 'cut off in a file', body: file('a', 'hello').slice(0, -4), status: 400 },
     { name: 'cut off in a header', body: '--b\r\nContent-Disposition: form-', status: 400 },
-    { name: 'cut off behind a file', body: file('a', 'hello'), status: 400 },
+    { name: 'cut off after a file', body: file('a', 'hello'), status: 400 },
     { name: 'cut off before the first', body: '--', status: 400 },
     { name: 'empty', body: '', status: 400 },
     { name: 'another boundary', body: whole.replaceAll('--b', '--c'), status: 400 },
@@ -232,15 +232,15 @@ describe('bodies that are not as they should be', () => {
     expect(await post('/api/one', whole, { 'content-type': type })).toMatchObject({ status: 400, code: 1001 });
   });
 
-  it('grow beyond measure when decompressed', async () => {
+  it('exceed the compression ratio limit', async () => {
     const body = gzipSync(`${file('a', '\0'.repeat(80 * 1024 * 1024))}--b--`);
     expect(await post('/api/one', body, { 'content-encoding': 'gzip' })).toMatchObject({ status: 413, code: 1001 });
   });
 
   it.each([
-    { name: 'are no gzip', body: Buffer.from(whole), encoding: 'gzip' },
+    { name: 'are not gzip', body: Buffer.from(whole), encoding: 'gzip' },
     { name: 'are cut off gzip', body: gzipSync(whole).subarray(0, 30), encoding: 'gzip' },
-    { name: 'have an encoding nobody knows', body: Buffer.from(whole), encoding: 'br' },
+    { name: 'have an unknown encoding', body: Buffer.from(whole), encoding: 'br' },
   ])('$name', async ({ body, encoding }) => {
     expect(await post('/api/one', body, { 'content-encoding': encoding })).toMatchObject({ status: 400, code: 1001 });
   });

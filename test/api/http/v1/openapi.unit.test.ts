@@ -41,7 +41,7 @@ const document = openApiDocument(
 ) as Record<string, never>;
 
 describe('the OpenAPI document', () => {
-  it('says where parameters are, and which are needed', () => {
+  it("lists the parameters' locations, and which are required", () => {
     expect(document.paths).toMatchObject({
       '/api/things/{thing_id}': {
         get: {
@@ -60,14 +60,14 @@ describe('the OpenAPI document', () => {
     });
   });
 
-  it('writes named shapes once, and refers to them', () => {
+  it('defines named schemas once, and references them', () => {
     const { schemas } = document.components as unknown as { schemas: Record<string, object> };
     expect(Object.keys(schemas).sort()).toEqual(['Error', 'Part', 'Thing']);
     expect(schemas.Thing).toMatchObject({ properties: { parts: { items: { $ref: '#/components/schemas/Part' } } } });
     expect(JSON.stringify(document)).not.toContain('$id');
   });
 
-  it('has envelopes that fit what is answered', () => {
+  it('describes the response envelopes', () => {
     const ajv = new Ajv2020({ strict: false }).addSchema(document, 'api');
     const schema = (method: string) =>
       ajv.compile({

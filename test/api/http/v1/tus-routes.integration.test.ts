@@ -1,4 +1,4 @@
-// tus-js-client as it comes, and requests made by hand where it never makes them.
+// Tests with an unmodified tus-js-client, and with raw requests for cases that it never produces.
 
 import { connect } from 'node:net';
 import { Readable } from 'node:stream';
@@ -22,12 +22,12 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 
 async function begin(length: number, name = 'x'): Promise<string> {
   const headers = { ...tus, 'upload-length': String(length), 'upload-metadata': `filename ${base64(name)}` };
-  const { status, headers: answered } = await server.ask('POST', path, { headers });
+  const { status, headers: responseHeaders } = await server.ask('POST', path, { headers });
   expect(status).toBe(201);
-  return placeOf(path, answered.location);
+  return placeOf(path, responseHeaders.location);
 }
 
-/** What a `Location` means in an answer to a request for `at`. */
+/** Resolves a `Location` header against the request path `at`. */
 const placeOf = (at: string, location: string | undefined) => new URL(location!, server.url + at).pathname;
 
 const patch = (upload: string, offset: number, body: Uint8Array) =>
@@ -48,7 +48,7 @@ async function contentOf(name: string): Promise<Buffer | undefined> {
 
 describe('tus-js-client', () => {
   it.each<Partial<UploadOptions> & { name: string }>([
-    { name: 'in one go' },
+    { name: 'in one request' },
     { name: 'in parts', chunkSize: 700_000 },
     { name: 'with the creation', chunkSize: 2_000_000, uploadDataDuringCreation: true },
     { name: 'without PATCH, with a slash', endpoint: `${path}/`, overridePatchMethod: true, chunkSize: 2_000_000 },
@@ -83,7 +83,7 @@ describe('tus-js-client', () => {
     expect((await contentOf('nothing'))?.length).toBe(0);
   });
 
-  it('goes on after it was aborted, and ends what it gives up', async () => {
+  it('resumes after an abort, and terminates an upload', async () => {
     const options = { endpoint: server.url + path, chunkSize: 1_000_000, metadata: { filename: 'resumed' } };
     const url = await new Promise<string>((resolve, reject) => {
       const upload = new Upload(content, {
@@ -120,7 +120,7 @@ describe('tus-js-client', () => {
 });
 
 describe('tus', () => {
-  it('tells what it can', async () => {
+  it('advertises its capabilities', async () => {
     const { status, headers } = await server.ask('OPTIONS', path);
     expect([status, headers['tus-version'], headers['tus-max-size']]).toEqual([204, '1.0.0', String(2 ** 40)]);
     expect(headers['tus-extension']?.split(',').sort()).toEqual([
@@ -129,14 +129,14 @@ describe('tus', () => {
       'expiration',
       'termination',
     ]);
-    // Who is not let in is not told that he would be.
+    // An origin that is not allowed gets no CORS permission.
     const origin = { origin: 'http://evil.example' };
     expect(Object.keys((await server.ask('HEAD', path, { headers: origin })).headers).join()).not.toContain(
       'access-control',
     );
   });
 
-  it('may be spoken by pages of origins that are let in', async () => {
+  it('can be used from allowed origins', async () => {
     const other = await FileServer.start({ corsOrigins: ['https://app.example'] });
     try {
       const origin = 'https://app.example';
@@ -159,7 +159,7 @@ describe('tus', () => {
     }
   });
 
-  it('is another way into the same sessions', async () => {
+  it('shares its sessions with the other upload routes', async () => {
     const upload = await begin(1000, 'shared');
     expect(upload).toMatch(/^\/api\/v1\/tus\/u_[0-9a-f]{32}$/);
     const session = upload.replace('/tus/', '/uploads/');
@@ -180,12 +180,12 @@ describe('tus', () => {
     expect(await offsetOf(upload)).toBe('900');
     expect((await patch(upload, 900, content.subarray(900, 1000))).headers['x-file-id']).toMatch(/^f_/);
     expect(Buffer.compare((await contentOf('shared'))!, content.subarray(0, 1000))).toBe(0);
-    // Done, and asked about again.
+    // Query the upload again after completion.
     expect(await offsetOf(upload)).toBe('1000');
     expect((await patch(upload, 1000, Buffer.alloc(0))).status).toBe(204);
   });
 
-  it('completes what nobody completed', async () => {
+  it('completes a fully received upload on lookup', async () => {
     const upload = await begin(500, 'orphan');
     await server.call('PUT', `${upload.replace('/tus/', '/uploads/')}?offset=0`, { body: content.subarray(0, 500) });
     expect(await contentOf('orphan')).toBeUndefined();
@@ -193,7 +193,7 @@ describe('tus', () => {
     expect((await contentOf('orphan'))?.length).toBe(500);
   });
 
-  it('keeps what came before a part broke off', async () => {
+  it('keeps the bytes received before a part was interrupted', async () => {
     const upload = await begin(content.length, 'broken');
     const socket = connect(server.port, '127.0.0.1');
     socket.on('error', () => {});
@@ -214,46 +214,46 @@ describe('tus', () => {
     { name: 'no version', method: 'POST', headers: { 'upload-length': '10' }, status: 412 },
     { name: 'another version', method: 'POST', headers: { ...create, 'tus-resumable': '0.2.0' }, status: 412 },
     { name: 'no length', method: 'POST', headers: tus, status: 400 },
-    { name: 'a length that is none', method: 'POST', headers: { ...tus, 'upload-length': '-1' }, status: 400 },
+    { name: 'a negative length', method: 'POST', headers: { ...tus, 'upload-length': '-1' }, status: 400 },
     {
-      name: 'a length nobody has',
+      name: 'an excessive length',
       method: 'POST',
       headers: { ...tus, 'upload-length': '2000000000000' },
       status: 413,
     },
-    { name: 'metadata that is none', method: 'POST', headers: { ...create, 'upload-metadata': 'a b c' }, status: 400 },
-    { name: 'a length that comes later', method: 'POST', headers: { ...tus, 'upload-defer-length': '1' }, status: 501 },
-    { name: 'parts of one upload', method: 'POST', headers: { ...create, 'upload-concat': 'partial' }, status: 501 },
+    { name: 'malformed metadata', method: 'POST', headers: { ...create, 'upload-metadata': 'a b c' }, status: 400 },
+    { name: 'a deferred length', method: 'POST', headers: { ...tus, 'upload-defer-length': '1' }, status: 501 },
+    { name: 'concatenation', method: 'POST', headers: { ...create, 'upload-concat': 'partial' }, status: 501 },
   ])('refuses $name', async ({ method, headers, status }) => {
-    const answer = await server.ask(method, path, { headers });
-    expect(answer.status, answer.body.toString()).toBe(status);
-    expect(JSON.parse(answer.body.toString())).toMatchObject({ code: 1001, error: 'INVALID_PARAMETER' });
-    expect(answer.headers['content-type']).toBe('application/json');
+    const response = await server.ask(method, path, { headers });
+    expect(response.status, response.body.toString()).toBe(status);
+    expect(JSON.parse(response.body.toString())).toMatchObject({ code: 1001, error: 'INVALID_PARAMETER' });
+    expect(response.headers['content-type']).toBe('application/json');
   });
 
   it.each([
     { name: 'another offset', offset: '5', bytes: 5, status: 409, code: 3001 },
     { name: 'more than there is', offset: '0', bytes: 11, status: 413, code: 1001 },
     { name: 'no offset', offset: '', bytes: 5, status: 400, code: 1001 },
-  ])('takes no part with $name', async ({ offset, bytes, status, code }) => {
+  ])('rejects a part with $name', async ({ offset, bytes, status, code }) => {
     const upload = await begin(10);
     const headers = { ...tus, 'upload-offset': offset, 'content-type': bytesType };
-    const answer = await server.ask('PATCH', upload, { headers, body: Buffer.alloc(bytes) });
-    expect(answer.status, answer.body.toString()).toBe(status);
-    expect(JSON.parse(answer.body.toString())).toMatchObject({ code });
+    const response = await server.ask('PATCH', upload, { headers, body: Buffer.alloc(bytes) });
+    expect(response.status, response.body.toString()).toBe(status);
+    expect(JSON.parse(response.body.toString())).toMatchObject({ code });
     expect(await offsetOf(upload)).toBe('0');
   });
 
-  it.each(['u_0', `u_${'0'.repeat(32)}`, '%ff'])('knows no upload %s', async (id) => {
+  it.each(['u_0', `u_${'0'.repeat(32)}`, '%ff'])('returns 404 for the upload %s', async (id) => {
     for (const method of ['HEAD', 'PATCH', 'DELETE']) {
       const headers = { ...tus, 'upload-offset': '0', 'content-type': bytesType };
-      const answer = await server.ask(method, `${path}/${id}`, { headers });
-      expect(answer.status, method).toBe(404);
-      if (method !== 'HEAD') expect(JSON.parse(answer.body.toString()).code).toBeOneOf([1001, 1002]);
+      const response = await server.ask(method, `${path}/${id}`, { headers });
+      expect(response.status, method).toBe(404);
+      if (method !== 'HEAD') expect(JSON.parse(response.body.toString()).code).toBeOneOf([1001, 1002]);
     }
   });
 
-  it('is spoken by clients that can send nothing but POST', async () => {
+  it('supports clients that can only send POST', async () => {
     const upload = await begin(5, 'posted');
     const meaning = (method: string) => ({ ...tus, 'x-http-method-override': method });
     const headers = { ...meaning('PATCH'), 'upload-offset': '0', 'content-type': bytesType };
@@ -262,28 +262,28 @@ describe('tus', () => {
     for (const method of ['POST', 'PUT', 'CONNECT']) {
       expect((await server.ask('POST', upload, { headers: meaning(method) })).status, method).toBe(405);
     }
-    // What is read or let in by another method stays that.
+    // The override applies only to POST, so other methods keep their permissions.
     expect((await server.ask('HEAD', upload, { headers: meaning('DELETE') })).headers['upload-offset']).toBe('5');
   });
 
-  it('tells another version which ones there are', async () => {
+  it('lists the supported versions to a client with another one', async () => {
     const { headers } = await server.ask('POST', path, { headers: { ...create, 'tus-resumable': '0.2.0' } });
     expect([headers['tus-version'], headers['tus-resumable']]).toEqual(['1.0.0', '1.0.0']);
   });
 
-  it('gives metadata back as it came, however it was written', async () => {
-    const pairs = [`filename ${base64('told.txt')}`, 'is_draft', `album ${base64('été')}`, `filetype ${base64('a/b')}`];
+  it('returns metadata unchanged, however it was formatted', async () => {
+    const pairs = [`filename ${base64('meta.txt')}`, 'is_draft', `album ${base64('été')}`, `filetype ${base64('a/b')}`];
     for (const written of [pairs.join(','), pairs.join(', '), `${pairs.join(' , ')},`]) {
       const asked = { ...create, 'upload-metadata': written, 'x-forwarded-proto': 'https,http' };
       const created = await server.ask('POST', `${path}/`, { headers: asked });
       expect(created.status, `${created.body}`).toBe(201);
-      // A proxy may have all of it below a prefix.
+      // A proxy may serve the API under a path prefix.
       expect(created.headers.location).toMatch(/^u_/);
       const upload = placeOf(`${path}/`, created.headers.location);
-      const told = async () => (await server.ask('HEAD', upload)).headers['upload-metadata'];
-      expect(await told()).toBe(pairs.join(','));
+      const readMetadata = async () => (await server.ask('HEAD', upload)).headers['upload-metadata'];
+      expect(await readMetadata()).toBe(pairs.join(','));
       await patch(upload, 0, Buffer.alloc(10));
-      expect(await told()).toBe(pairs.join(','));
+      expect(await readMetadata()).toBe(pairs.join(','));
     }
   });
 

@@ -58,7 +58,7 @@ describe('an upload session', () => {
     expect(data).toMatchObject({ file_name: 'big.bin', file_size: content.length, version: 1 });
     const { body } = await server.ask('GET', `/api/v1/files/${data?.file_id}`);
     expect(Buffer.compare(body, content)).toBe(0);
-    // It is over; who did not hear so asks again.
+    // A client that missed the response can retry the completion.
     expect((await server.call('POST', `${path}/complete`)).data).toEqual(data);
     expect(await server.call('GET', path)).toMatchObject({ status: 404, code: 1002, error: 'FILE_NOT_FOUND' });
     expect((await server.call('GET', '/api/v1/uploads')).data?.total).toBe(0);
@@ -76,7 +76,7 @@ describe('an upload session', () => {
     expect((await server.call('POST', `${path}/complete`)).data).toMatchObject({ file_size: 100_000 });
   });
 
-  it('goes on where it is, and nowhere else', async () => {
+  it('resumes only at its offset', async () => {
     const path = await begin({ file_name: 'o', file_size: 100 });
     await put(path, 0, Buffer.alloc(60));
     for (const offset of [0, 59, 61]) {
@@ -85,7 +85,7 @@ describe('an upload session', () => {
     expect((await server.call('GET', path)).data).toMatchObject({ uploaded_size: 60 });
   });
 
-  it('takes no more than was agreed, and says so before it reads', async () => {
+  it('rejects an oversized part before reading it', async () => {
     const path = await begin({ file_name: 'm', file_size: 100, chunk_size: 50 });
     for (const bytes of [51, 101]) {
       const headers = { expect: '100-continue', 'content-length': String(bytes) };
@@ -99,7 +99,7 @@ describe('an upload session', () => {
     expect(chunked).toMatchObject({ status: 400, code: 1001 });
   });
 
-  it('keeps what came before a part broke off', async () => {
+  it('keeps the bytes received before a part was interrupted', async () => {
     const path = await begin({ file_name: 'broken', file_size: content.length });
     const socket = connect(server.port, '127.0.0.1');
     socket.on('error', () => {});
@@ -114,14 +114,14 @@ describe('an upload session', () => {
     expect(Buffer.compare(body, content)).toBe(0);
   });
 
-  it('sent by two at once is stored once', async () => {
+  it('stores a part once if two clients send it concurrently', async () => {
     const path = await begin({ file_name: 'both', file_size: content.length });
-    const answers = await Promise.all([put(path, 0, content), put(path, 0, content)]);
-    expect(answers.map(({ status }) => status).sort()).toEqual([200, 409]);
+    const responses = await Promise.all([put(path, 0, content), put(path, 0, content)]);
+    expect(responses.map(({ status }) => status).sort()).toEqual([200, 409]);
     expect((await server.call('GET', path)).data).toMatchObject({ uploaded_size: content.length });
   });
 
-  it('may be given up', async () => {
+  it('can be aborted', async () => {
     const path = await begin({ file_name: 'a', file_size: 10 });
     expect(await server.call('DELETE', path)).toMatchObject({ status: 200, code: 0 });
     for (const [method, each] of [
@@ -158,7 +158,7 @@ describe('an upload session', () => {
     expect(again).toMatchObject({ status: 409, code: 1003 });
   });
 
-  it.each(['', '?offset=', '?offset=-1', '?offset=x'])('has no part %s', async (query) => {
+  it.each(['', '?offset=', '?offset=-1', '?offset=x'])('rejects a part with the query %s', async (query) => {
     const path = await begin({ file_name: 'q', file_size: 10 });
     expect(await server.call('PUT', path + query, { body: Buffer.alloc(1) })).toMatchObject({
       status: 400,
@@ -166,7 +166,7 @@ describe('an upload session', () => {
     });
   });
 
-  it('is refused in maintenance, and goes on afterwards', async () => {
+  it('is rejected during maintenance, and resumes afterwards', async () => {
     const path = await begin({ file_name: 'm', file_size: 10 });
     await server.call('POST', '/api/v1/nodes/node-1/maintenance');
     const json = { file_name: 'n', file_size: 10 };
@@ -176,7 +176,7 @@ describe('an upload session', () => {
     expect(await put(path, 0, Buffer.alloc(10))).toMatchObject({ status: 200 });
   });
 
-  it('is one of a list that is paged', async () => {
+  it('appears in a paginated list', async () => {
     for (let i = 0; i < 3; i++) await begin({ file_name: `p-${i}`, file_size: 1 });
     const total = Number((await server.call('GET', '/api/v1/uploads')).data?.total);
     const names = [];
@@ -189,8 +189,8 @@ describe('an upload session', () => {
   });
 });
 
-describe('uploads that want copies', () => {
-  it('are refused where blobs have fewer', async () => {
+describe('uploads that require replicas', () => {
+  it('are rejected above the replication factor', async () => {
     const json = { file_name: 'copied', file_size: 3 };
     const begun = (copies: string) =>
       server.call('POST', '/api/v1/uploads', { json, headers: { 'cairn-copies': copies } });
