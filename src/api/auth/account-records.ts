@@ -1,10 +1,10 @@
-// Accounts, logins and tokens as they lie in the metadata: their keys, and their values in JSON. The only secret among them is
-// the signing key: passwords are stored as hashes, and the tokens that callers hold are signed, not stored. See docs/FORMATS.md.
-//   auth/key                    the signing key, and earlier ones that are still good
+// The metadata keys and JSON records of accounts, logins and tokens (docs/reference/formats.md). The signing key is the
+// only secret here: passwords are stored as hashes, and tokens are signed rather than stored.
+//   auth/key                    the signing key, and earlier ones that are still valid
 //   auth/account/NAME           an account
-//   auth/login/NAME/ID          a login: the family of tokens that began when a password was given
-//   auth/token/NAME/ID          a lasting token
-//   auth/child/NAME/KIND/ID/NAME2/ID2   the token ID2 of NAME2 ends with this login or token of NAME
+//   auth/login/NAME/ID          a login: the family of tokens issued for one password check
+//   auth/token/NAME/ID          a long-lived token
+//   auth/child/NAME/KIND/ID/NAME2/ID2   token ID2 of NAME2 is revoked with this login or token of NAME
 
 import { type Static, Type } from '@sinclair/typebox';
 import { Value } from '@sinclair/typebox/value';
@@ -26,7 +26,7 @@ export const accountRecord = Type.Object({
 
 export const loginRecord = Type.Object({
   version: recordVersion,
-  /** Which refresh token is the one that is valid, counted from 0. */
+  /** The sequence number of the one valid refresh token, starting at 0. */
   turn: Type.Integer({ minimum: 0 }),
   createdAt: milliseconds,
   expiresAt: milliseconds,
@@ -37,11 +37,11 @@ export const tokenRecord = Type.Object({
   label: Type.String(),
   operations: Type.Array(Type.Unsafe<Operation>(Type.Union(operations.map((operation) => Type.Literal(operation))))),
   createdAt: milliseconds,
-  /** Absent: it lasts until it is revoked. */
+  /** Absent if the token never expires. */
   expiresAt: Type.Optional(milliseconds),
-  /** Its creator chose the operations, or was limited itself. */
+  /** Set if its creator chose the operations, or was itself limited. */
   isLimited: Type.Optional(Type.Literal(true)),
-  /** The login or token that it ends with. Absent: it is independent. */
+  /** The login or token with which it is revoked. Absent for an independent token. */
   parent: Type.Optional(
     Type.Object({
       name: Type.String(),
@@ -49,23 +49,23 @@ export const tokenRecord = Type.Object({
       id: Type.String(),
     }),
   ),
-  /** Only of a saved login: when the password was given for it. */
+  /** For a saved login: when the password was last verified. */
   passwordAt: Type.Optional(milliseconds),
 });
 
-export const keyRecord = Type.Object({
+export const signingKeyRecord = Type.Object({
   version: recordVersion,
   key: Type.String(),
-  /** The keys before this one, each valid until the time beside it. */
+  /** Previous keys, each valid until its `until`. */
   earlier: Type.Optional(Type.Array(Type.Object({ key: Type.String(), until: milliseconds }))),
 });
 
-/** Times are in milliseconds of Unix time. */
+/** Times are milliseconds since the Unix epoch. */
 export type AccountRecord = Static<typeof accountRecord>;
 export type LoginRecord = Static<typeof loginRecord>;
 export type TokenRecord = Static<typeof tokenRecord>;
 
-type Schema = typeof accountRecord | typeof loginRecord | typeof tokenRecord | typeof keyRecord;
+type Schema = typeof accountRecord | typeof loginRecord | typeof tokenRecord | typeof signingKeyRecord;
 
 export const signingKeyKey = textKey('auth/key');
 export const accountPrefix = textKey('auth/account/');
@@ -74,7 +74,7 @@ export function accountKey(name: string): Uint8Array {
   return textKey(`auth/account/${name}`);
 }
 
-/** The key of a login. Without an id: the prefix of all logins of the account. */
+/** Without `id`, returns the prefix of all the account's logins. */
 export function loginKey(name: string, id = ''): Uint8Array {
   return textKey(`auth/login/${name}/${id}`);
 }
@@ -92,13 +92,13 @@ export function credentialKey({ name, kind, id }: Credential): Uint8Array {
   return kind === 'login' ? loginKey(name, id) : tokenKey(name, id);
 }
 
-/** The login or token whose record has this key; undefined for other keys. */
+/** The inverse of `credentialKey`; undefined for other keys. */
 export function credentialOfKey(key: Uint8Array): Credential | undefined {
   const [, kind, name = '', id = ''] = Buffer.from(key).toString().split('/');
   return kind === 'login' || kind === 'token' ? { name, kind, id } : undefined;
 }
 
-/** The prefix of the links from one login or token, from all of one account, or from all there are. */
+/** The prefix of the child links of one credential, of one account, or of all accounts. */
 export function childrenPrefix(of?: Credential | string): Uint8Array {
   if (of === undefined) return textKey('auth/child/');
   return textKey(typeof of === 'string' ? `auth/child/${of}/` : `auth/child/${of.name}/${of.kind}/${of.id}/`);
@@ -117,20 +117,17 @@ export function linkOfKey(key: Uint8Array): { readonly parent: Credential; reado
   };
 }
 
-/**
- * Whether a token stands for a login. `cairn login` and the web UI of every release save a token as their login, and its label is
- * all that says so.
- */
+/** Whether a token is a saved login of `cairn login` or the web UI. In every release, only its label shows that. */
 export function isSavedLogin({ label, parent }: Pick<TokenRecord, 'label' | 'parent'>): boolean {
   return parent === undefined && (label === 'browser' || label.startsWith('login on '));
 }
 
-/** What follows a prefix that the key is known to have. */
+/** Strips a prefix that the key is known to have. */
 export function keyRest(key: Uint8Array, prefix: Uint8Array): string {
   return Buffer.from(key.subarray(prefix.length)).toString();
 }
 
-/** The account that a key under `accountsPrefix` of the metadata belongs to; undefined for `auth/key`. */
+/** The account that a key under `accountsPrefix` belongs to; undefined for `auth/key`. */
 export function accountOfKey(key: Uint8Array): string | undefined {
   return /^auth\/(?:account|login|token|child)\/([^/]+)/.exec(Buffer.from(key).toString())?.[1];
 }
@@ -139,7 +136,7 @@ export function encodeRecord<S extends Schema>(_schema: S, record: Static<S>): U
   return Buffer.from(JSON.stringify(record));
 }
 
-/** `corrupt` for bytes that `encodeRecord` did not make. */
+/** Throws `corrupt` if the bytes do not match the schema. */
 export function decodeRecord<S extends Schema>(schema: S, bytes: Uint8Array): Static<S> {
   let value: unknown;
   try {
@@ -148,15 +145,12 @@ export function decodeRecord<S extends Schema>(schema: S, bytes: Uint8Array): St
     // Reported below, without the parser's message, which may quote a secret.
   }
   if (Value.Check(schema, value)) return value;
-  throw new CairnError('corrupt', 'a record of the accounts cannot be read');
+  throw new CairnError('corrupt', 'an account record is unreadable');
 }
 
 const namePattern = /^[a-z0-9][a-z0-9._@-]{0,63}$/;
 
-/**
- * Whether an account may have this name: lower case, so that no two look alike, and without the colon that would split Basic
- * credentials or the slash that would split a key.
- */
+/** Lower case, so that no two names look alike; no colon (Basic credentials) and no slash (metadata keys). */
 export function isAccountName(name: string): boolean {
   return namePattern.test(name);
 }

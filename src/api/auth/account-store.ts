@@ -1,6 +1,5 @@
-// The accounts and their lasting tokens in the metadata. Each change is one transaction, which fails if the records that it was
-// decided on have changed. As long as there are accounts, one of them is an admin: the first account must be one, and the
-// last admin stays.
+// Stores accounts and their long-lived tokens in the metadata, using optimistic concurrency. Invariant: if any account
+// exists, at least one is an admin. So the first account must be an admin, and the last admin cannot be removed.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -26,11 +25,11 @@ import {
   tokenRecord,
 } from './account-records.js';
 import type { Operation, Role } from './principal.js';
-import { endDescendants } from './revoke-descendants.js';
+import { revokeDescendants } from './revoke-descendants.js';
 
 export interface Account extends Omit<AccountRecord, 'version'> {
   readonly name: string;
-  /** The record as it was read, for transactions that require it to be unchanged. */
+  /** The record as read, for compare-and-swap. */
   readonly item: KeyValue;
 }
 
@@ -41,7 +40,7 @@ export interface LastingToken extends Omit<TokenRecord, 'version'> {
 export interface NewToken extends Pick<TokenRecord, 'isLimited' | 'parent' | 'passwordAt'> {
   readonly label: string;
   readonly operations: readonly Operation[];
-  /** In milliseconds of Unix time; undefined: it lasts until it is revoked. */
+  /** Milliseconds since the Unix epoch; undefined if the token never expires. */
   readonly expiresAt: number | undefined;
 }
 
@@ -52,18 +51,18 @@ export interface NewAccount {
   readonly email: string;
 }
 
-export interface AccountBookDeps {
+export interface AccountStoreDeps {
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
-  /** Called after each change of an account, before the caller has its answer. */
+  /** Called after each change to an account, before the change is acknowledged. */
   readonly onChange: (name: string) => void;
 }
 
-export class AccountBook {
-  readonly #deps: AccountBookDeps;
+export class AccountStore {
+  readonly #deps: AccountStoreDeps;
 
-  constructor(deps: AccountBookDeps) {
+  constructor(deps: AccountStoreDeps) {
     this.#deps = deps;
   }
 
@@ -77,7 +76,7 @@ export class AccountBook {
     return item && toAccount(item);
   }
 
-  /** In order of names. */
+  /** Sorted by name. */
   async list({ after, limit }: { readonly after?: string | undefined; readonly limit: number }): Promise<Account[]> {
     const range = { limit, ...(after !== undefined && { after: accountKey(after) }) };
     return (await this.#deps.kv.range(prefixRange(accountPrefix), range)).items.map(toAccount);
@@ -88,23 +87,22 @@ export class AccountBook {
   }
 
   /**
-   * `invalid_argument` for a malformed name or an empty list of roles, `already_exists` for a name that is taken,
-   * `failed_precondition` when the first account is no admin, `no_space` beyond `accountsCountMax`.
+   * Throws `invalid_argument` for a malformed name or no roles, `already_exists` if the name is taken,
+   * `failed_precondition` if the first account is not an admin, and `no_space` above `accountsCountMax`.
    */
   async add({ name, roles, passwordHash, email }: NewAccount): Promise<Account> {
     if (!isAccountName(name)) {
-      const expected = 'lower-case letters, digits and . _ @ -, 64 at most, and a letter or a digit first';
-      throw new CairnError('invalid_argument', `${JSON.stringify(name)} is no account name: expected ${expected}`);
+      const expected = 'up to 64 lower-case letters, digits and . _ @ -, starting with a letter or a digit';
+      throw new CairnError('invalid_argument', `invalid account name ${JSON.stringify(name)}: expected ${expected}`);
     }
     refuseNoRole(roles);
     if (email.length > limits.emailCharactersMax)
       throw new CairnError('invalid_argument', 'the e-mail address is too long');
     const count = await this.count();
     if (count === 0 && !roles.includes('admin')) {
-      throw new CairnError('failed_precondition', 'the first account has to be an admin: nobody could make others');
+      throw new CairnError('failed_precondition', 'the first account must be an admin, so that it can create others');
     }
-    if (count >= limits.accountsCountMax)
-      throw new CairnError('no_space', `there are ${count} accounts, and no room for more`);
+    if (count >= limits.accountsCountMax) throw new CairnError('no_space', `the limit of ${count} accounts is reached`);
     const createdAt = this.#deps.clock.now();
     const record = { version: 1 as const, roles: [...new Set(roles)], email, createdAt };
     const whole = passwordHash === undefined ? record : { ...record, passwordHash };
@@ -113,23 +111,26 @@ export class AccountBook {
       compares: [absent(key)],
       success: [{ kind: 'put', key, value: encodeRecord(accountRecord, whole) }],
     });
-    if (!succeeded) throw new CairnError('already_exists', `there is an account ${name} already`);
+    if (!succeeded) throw new CairnError('already_exists', `account ${name} already exists`);
     return this.#required(name);
   }
 
   /**
-   * Removes an account with its logins, its tokens and their descendants. `not_found` when there is none; `failed_precondition` for
-   * the last admin, unless it is the only account and `evenTheLast` is set.
+   * Removes an account with its logins, its tokens and their descendants. Throws `not_found`, or `failed_precondition`
+   * for the last admin, unless it is the only account and `evenTheLast` is set.
    */
   async remove(name: string, { evenTheLast = false } = {}): Promise<void> {
     await this.#untilDone(async () => {
       const account = await this.#required(name);
-      const heir = account.roles.includes('admin') ? await this.#anotherAdmin(name) : undefined;
-      const mayGo =
-        heir !== undefined || !account.roles.includes('admin') || (evenTheLast && (await this.count()) === 1);
-      if (!mayGo) throw lastAdmin(name);
+      const otherAdmin = account.roles.includes('admin') ? await this.#anotherAdmin(name) : undefined;
+      const isRemovable =
+        otherAdmin !== undefined || !account.roles.includes('admin') || (evenTheLast && (await this.count()) === 1);
+      if (!isRemovable) throw lastAdmin(name);
       const { succeeded } = await this.#change(name, {
-        compares: [unchanged(account.item.key, account.item), ...(heir ? [unchanged(heir.item.key, heir.item)] : [])],
+        compares: [
+          unchanged(account.item.key, account.item),
+          ...(otherAdmin ? [unchanged(otherAdmin.item.key, otherAdmin.item)] : []),
+        ],
         success: [
           { kind: 'delete', range: { start: account.item.key } },
           { kind: 'delete', range: prefixRange(loginKey(name)) },
@@ -138,23 +139,23 @@ export class AccountBook {
       });
       return succeeded;
     });
-    await endDescendants(this.#deps, name);
+    await revokeDescendants(this.#deps, name);
   }
 
   /**
-   * Takes effect with the next call that is made by this account. `not_found` when there is none; `invalid_argument` for an
-   * empty list of roles; `failed_precondition` when no admin would be left.
+   * Takes effect on the account's next request. Throws `not_found`, `invalid_argument` for no roles, and
+   * `failed_precondition` if no admin would be left.
    */
   async setRoles(name: string, roles: readonly Role[]): Promise<Account> {
     refuseNoRole(roles);
     await this.#untilDone(async () => {
       const { item, roles: before } = await this.#required(name);
-      const resigns = before.includes('admin') && !roles.includes('admin');
-      const heir = resigns ? await this.#anotherAdmin(name) : undefined;
-      if (resigns && heir === undefined) throw lastAdmin(name);
+      const isDemoted = before.includes('admin') && !roles.includes('admin');
+      const otherAdmin = isDemoted ? await this.#anotherAdmin(name) : undefined;
+      if (isDemoted && otherAdmin === undefined) throw lastAdmin(name);
       const record = { ...decodeRecord(accountRecord, item.value), roles: [...new Set(roles)] };
       const { succeeded } = await this.#change(name, {
-        compares: [unchanged(item.key, item), ...(heir ? [unchanged(heir.item.key, heir.item)] : [])],
+        compares: [unchanged(item.key, item), ...(otherAdmin ? [unchanged(otherAdmin.item.key, otherAdmin.item)] : [])],
         success: [{ kind: 'put', key: item.key, value: encodeRecord(accountRecord, record) }],
       });
       return succeeded;
@@ -162,7 +163,7 @@ export class AccountBook {
     return this.#required(name);
   }
 
-  /** Ends all logins, saved ones included, and their descendants; other tokens stay. `not_found` when there is no such account. */
+  /** Revokes all logins, including saved ones, and their descendants. Other tokens stay valid. Throws `not_found`. */
   async setPassword(name: string, passwordHash: string): Promise<void> {
     await this.#untilDone(async () => {
       const { item } = await this.#required(name);
@@ -179,12 +180,12 @@ export class AccountBook {
     for (const token of (await this.tokens(name)).filter(isSavedLogin)) {
       await this.#change(name, { success: deletionOf(name, token) });
     }
-    await endDescendants(this.#deps, name);
+    await revokeDescendants(this.#deps, name);
   }
 
   /**
-   * Removes expired ones. `not_found` when there is no such account; `no_space` beyond `tokensPerAccountCountMax`; `conflict` when
-   * the parent has ended.
+   * Also deletes expired tokens. Throws `not_found` for an unknown account, `no_space` above
+   * `tokensPerAccountCountMax`, and `conflict` if the parent was revoked.
    */
   async createToken(name: string, { label, operations, expiresAt, ...origin }: NewToken): Promise<LastingToken> {
     if (label.length > limits.tokenLabelCharactersMax)
@@ -209,7 +210,7 @@ export class AccountBook {
       ],
     });
     if (!succeeded)
-      throw new CairnError('conflict', `the account ${name} or the caller's credentials were changed meanwhile`);
+      throw new CairnError('conflict', `account ${name} or the caller's credentials changed concurrently`);
     return { ...whole, id };
   }
 
@@ -218,19 +219,19 @@ export class AccountBook {
     return item && { ...decodeRecord(tokenRecord, item.value), id };
   }
 
-  /** All tokens of an account, those that have expired included. */
+  /** Includes expired tokens. */
   async tokens(name: string): Promise<LastingToken[]> {
     const prefix = tokenKey(name);
     const { items } = await this.#deps.kv.range(prefixRange(prefix), { limit: limits.tokensPerAccountCountMax });
     return items.map((item) => ({ ...decodeRecord(tokenRecord, item.value), id: keyRest(item.key, prefix) }));
   }
 
-  /** Ends a token and its descendants. `not_found` when there is none. */
+  /** Revokes a token and its descendants. Throws `not_found`. */
   async revokeToken(name: string, id: string): Promise<void> {
     const token = await this.token(name, id);
     if (token !== undefined) await this.#change(name, { success: deletionOf(name, token) });
-    // Also without a record: an earlier revocation may have been interrupted.
-    await endDescendants(this.#deps, { name, kind: 'token', id });
+    // Do this even if the record is gone, since an earlier revocation may have been interrupted.
+    await revokeDescendants(this.#deps, { name, kind: 'token', id });
     if (token === undefined) throw new CairnError('not_found', `${name} has no token ${JSON.stringify(id)}`);
   }
 
@@ -238,14 +239,14 @@ export class AccountBook {
     try {
       return await this.#deps.kv.txn(txn);
     } finally {
-      // Also after a failure: the transaction may have been committed all the same.
+      // Also after an error, since the transaction may still have committed.
       this.#deps.onChange(name);
     }
   }
 
   async #required(name: string): Promise<Account> {
     const account = await this.get(name);
-    if (account === undefined) throw new CairnError('not_found', `there is no account ${JSON.stringify(name)}`);
+    if (account === undefined) throw new CairnError('not_found', `account ${JSON.stringify(name)} not found`);
     return account;
   }
 
@@ -260,7 +261,7 @@ export class AccountBook {
 
   async #untilDone(attempt: () => Promise<boolean>): Promise<void> {
     for (let i = 0; i < limits.accountChangeAttemptsCountMax; i++) if (await attempt()) return;
-    throw new CairnError('conflict', 'others keep changing the same account');
+    throw new CairnError('conflict', 'too many concurrent changes to the account');
   }
 }
 
@@ -275,9 +276,9 @@ function deletionOf(name: string, { id, parent }: LastingToken): KvOperation[] {
 }
 
 function refuseNoRole(roles: readonly Role[]): void {
-  if (roles.length === 0) throw new CairnError('invalid_argument', 'an account needs a role');
+  if (roles.length === 0) throw new CairnError('invalid_argument', 'an account must have at least one role');
 }
 
 function lastAdmin(name: string): CairnError {
-  return new CairnError('failed_precondition', `${name} is the last admin: make another first`);
+  return new CairnError('failed_precondition', `${name} is the last admin: add another admin first`);
 }

@@ -1,6 +1,6 @@
-// All that a server knows about its accounts, put together over the metadata. The server follows the changes that other servers
-// make, so that a right that is taken away ends at once everywhere. While it cannot follow them, it remembers nothing that it
-// has read. The caller owns the metadata, and closes it after the accounts.
+// Assembles a server's authentication and authorization on top of the metadata. It watches the account records, so that
+// a revocation on any server takes effect on all. While the watch is down, nothing is cached. The caller owns the
+// metadata store, and must close it after the accounts.
 
 import { type Clock, sleep } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -9,14 +9,14 @@ import type { Random } from '../../base/random.js';
 import { accountsPrefix, prefixRange } from '../../meta/keys.js';
 import type { KvStore } from '../../meta/kv.js';
 import { accountOfKey, accountPrefix, type Credential, credentialOfKey } from './account-records.js';
-import { AccountBook } from './account-store.js';
+import { AccountStore } from './account-store.js';
 import { Authenticator } from './authenticator.js';
-import { type Authorizer, createGate } from './authorizer.js';
+import { type Authorizer, createAuthorizer } from './authorizer.js';
 import { FailedLogins } from './failed-logins.js';
-import { LoginBook } from './login-store.js';
+import { LoginStore } from './login-store.js';
 import { type CheckPassword, passwordCheck } from './password-check.js';
 import { type PasswordCost, PasswordHasher } from './password-hasher.js';
-import { endDescendants } from './revoke-descendants.js';
+import { revokeDescendants } from './revoke-descendants.js';
 import { SignedTokens } from './signed-tokens.js';
 import { openSigningKeys, rotateSigningKey } from './signing-keys.js';
 
@@ -26,9 +26,9 @@ export interface AccountsDeps {
   readonly random: Random;
   readonly logger: Logger;
   readonly passwordCost: PasswordCost;
-  /** Called once, as soon as this server knows that there is an account. */
+  /** Called once, when this server first learns that an account exists. */
   readonly onExist?: (() => void) | undefined;
-  /** Called whenever the signing key may have been exchanged. */
+  /** Called whenever the signing key may have been rotated. */
   readonly onKeysRead?: (() => void) | undefined;
   /** See `AuthenticatorDeps`. */
   readonly onInvalidate?: (() => void) | undefined;
@@ -36,44 +36,44 @@ export interface AccountsDeps {
 
 export interface Accounts {
   readonly authorizer: Authorizer;
-  readonly book: AccountBook;
-  readonly logins: LoginBook;
+  readonly book: AccountStore;
+  readonly logins: LoginStore;
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
   readonly signed: SignedTokens;
   readonly authenticator: Authenticator;
   readonly checkPassword: CheckPassword;
-  /** As `rotateSigningKey`. This server uses the new key when the promise resolves, other servers do within moments. */
+  /** See `rotateSigningKey`. This server uses the new key on return; others switch when their watch reports it. */
   rotateKey(overlapSeconds: number): Promise<void>;
-  /** Whether there are accounts. If so, callers need credentials. */
+  /** Whether any account exists, in which case callers need credentials. */
   exist(): boolean;
-  /** Stops following changes. Once this has resolved, the metadata may be closed. */
+  /** Stops the watch. The metadata store may be closed once this resolves. */
   close(): Promise<void>;
 }
 
-/** Makes the signing key when there is none. Fails as the metadata does. */
+/** Creates the signing key if there is none. */
 export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
   const { kv, clock, random, logger, passwordCost, onInvalidate } = deps;
   const readKeys = () => openSigningKeys(deps);
   await readKeys();
   const signed = new SignedTokens({ keys: readKeys, clock });
   let exist = false;
-  const note = (found: boolean) => {
+  const observeAccounts = (found: boolean) => {
     if (found && !exist) deps.onExist?.();
     exist ||= found;
   };
   const onChange = (name: string) => authenticator.forget(name);
-  const book = new AccountBook({
+  const book = new AccountStore({
     kv,
     clock,
     random,
     onChange(name) {
-      // Any change means that there are accounts: the last one can be removed only while no server runs.
-      note(true);
+      // Any change implies that accounts exist: the last one can be removed only while no server runs.
+      observeAccounts(true);
       onChange(name);
     },
   });
-  const logins = new LoginBook({ kv, clock, random, onChange });
+  const logins = new LoginStore({ kv, clock, random, onChange });
   const hasher = new PasswordHasher({ random, cost: passwordCost });
   const failures = new FailedLogins(clock);
   const checkPassword = passwordCheck({ book, hasher, failures });
@@ -86,7 +86,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     random,
     onInvalidate,
   });
-  note(!(await book.isEmpty()));
+  observeAccounts(!(await book.isEmpty()));
 
   let isFollowing = false;
   const rereadKeys = async () => {
@@ -95,17 +95,17 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     authenticator.forgetAll();
     deps.onKeysRead?.();
   };
-  // Covers the ends that no caller follows up: a crash, a server of an older release, a login that ends by itself.
+  // Finishes revocations that were left incomplete by a crash, an older release, or a login that ended by itself.
   let sweeping = Promise.resolve();
   const sweep = (of?: Credential) => {
     sweeping = sweeping
-      .then(() => (stopping.signal.aborted ? undefined : endDescendants({ kv, onChange }, of)))
-      .catch((err: unknown) => logger.warn({ err }, 'tokens whose parent has ended could not be revoked'));
+      .then(() => (stopping.signal.aborted ? undefined : revokeDescendants({ kv, onChange }, of)))
+      .catch((err: unknown) => logger.warn({ err }, 'failed to revoke tokens whose parent was revoked'));
   };
   const stopping = new AbortController();
   const following = follow(kv, clock, logger, stopping.signal, {
     async beginning(found) {
-      note(found);
+      observeAccounts(found);
       isFollowing = true;
       await rereadKeys();
       authenticator.setFollowing(true);
@@ -114,7 +114,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     ended: sweep,
     keyChanged: rereadKeys,
     changed(name) {
-      note(true);
+      observeAccounts(true);
       authenticator.forget(name);
     },
     lost() {
@@ -124,7 +124,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
     },
   });
   return {
-    authorizer: createGate({ authenticator, clock, isClosed: () => exist }),
+    authorizer: createAuthorizer({ authenticator, clock, isClosed: () => exist }),
     book,
     logins,
     hasher,
@@ -136,7 +136,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
       try {
         await rotateSigningKey({ kv, clock, random }, overlapSeconds);
       } finally {
-        // Also after a failure: the key may have been exchanged all the same.
+        // Also after an error, since the key may still have been rotated.
         await rereadKeys();
       }
     },
@@ -150,7 +150,7 @@ export async function openAccounts(deps: AccountsDeps): Promise<Accounts> {
 }
 
 interface Follower {
-  /** From this call on, every change is reported. `found` says whether there are accounts now. */
+  /** Every later change is reported. `found` is whether any account exists now. */
   beginning(found: boolean): Promise<void>;
   keyChanged(): Promise<void>;
   changed(name: string): void;
@@ -159,7 +159,7 @@ interface Follower {
   lost(): void;
 }
 
-/** Follows changes until the signal aborts. Never rejects. */
+/** Watches the account records until the signal aborts, reconnecting after errors. Never rejects. */
 async function follow(
   kv: KvStore,
   clock: Clock,
@@ -182,7 +182,7 @@ async function follow(
         }
       }
     } catch (error) {
-      if (!signal.aborted) logger.warn({ err: error }, 'changes of accounts cannot be followed: trying again');
+      if (!signal.aborted) logger.warn({ err: error }, 'watching account changes failed; retrying');
     }
     follower.lost();
     if (!signal.aborted) await sleep(clock, limits.accountWatchRetryMilliseconds, signal);

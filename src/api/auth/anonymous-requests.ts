@@ -1,20 +1,18 @@
-// Bounds the requests in flight whose callers have no valid credentials, on a server with accounts: requests for what is public, and
-// refused ones. Each thread has its own set, limited in total and by address.
-//
-// A new request is always taken, and evicts the oldest request of the address that has the most. A refusal would let a few callers who
-// hold their requests open shut out every health check and login.
+// Bounds the in-flight requests without valid credentials (public and rejected ones) on a server with accounts. The
+// limits are per thread, both in total and per address. At a limit, a new request evicts the oldest one of the busiest
+// address. Rejecting it instead would let a few clients that hold requests open block all health checks and logins.
 
 import { limits } from '../../base/limits.js';
 import type { NodeRequest, NodeResponse } from '../common/request-listener.js';
 import { addressKey } from './connection.js';
 
 /**
- * The main thread sets this response header for a worker, which removes it. The worker then counts the request too, since it may hold
- * the end of the response long after the main thread has sent it.
+ * A response header from the main thread to a worker, which strips it. It makes the worker count the request too, since
+ * the worker may still hold the response long after the main thread has sent it.
  */
 export const anonymousHeader = 'cairn-anonymous';
 
-/** Call it before the head of the response is sent. */
+/** Call before the response headers are sent. */
 export function markAnonymous({ socket }: NodeRequest, response: NodeResponse): void {
   if ('isTunnel' in socket && !response.headersSent) response.setHeader(anonymousHeader, '1');
 }
@@ -26,7 +24,7 @@ interface Entry {
 export class AnonymousRequests {
   readonly #countMax: number;
   readonly #byAddressCountMax: number;
-  /** The requests of each address, the oldest first. No set is empty. */
+  /** Each address's requests, oldest first. No set is empty. */
   readonly #byAddress = new Map<string, Set<Entry>>();
   #count = 0;
 
@@ -38,7 +36,7 @@ export class AnonymousRequests {
     this.#byAddressCountMax = byAddressCountMax;
   }
 
-  /** Counts a request until the returned function is called, or until `evict` is, which must end the request. */
+  /** Counts a request until the returned function is called or it is evicted. `evict` must end the request. */
   enter(address: string, evict: () => void): () => void {
     const key = addressKey(address);
     if ((this.#byAddress.get(key)?.size ?? 0) >= this.#byAddressCountMax) this.#evictOldest(key);
@@ -49,7 +47,7 @@ export class AnonymousRequests {
     return () => this.#remove(key, entry);
   }
 
-  /** Counts a request until its response is closed, and breaks the response off if the request is evicted. */
+  /** Counts a request until its response closes. Eviction destroys the response. */
   enterUntilClosed(address: string, response: NodeResponse): () => void {
     if (response.destroyed) return () => {};
     const leave = this.enter(address, () => response.destroy());

@@ -1,22 +1,22 @@
-// Finds out who a caller is. Credentials that were found good are remembered for a while, under a keyed hash, since checking a
-// password takes a good part of a second, and a token a read of the metadata. They are forgotten at once when anything about
-// the account changes. While changes cannot be followed, nothing is remembered.
+// Resolves a caller's credentials to a principal. Checking a password takes a large fraction of a second, and checking
+// a token takes a metadata read, so valid credentials are cached for a while under a keyed hash. Any change to an
+// account invalidates its entries. Nothing is cached while the watch on the accounts is down.
 
 import { createHash, createHmac } from 'node:crypto';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Random } from '../../base/random.js';
-import type { Account, AccountBook, LastingToken } from './account-store.js';
+import type { Account, AccountStore, LastingToken } from './account-store.js';
 import { type Caller, parseAuthorization } from './credentials.js';
-import type { LoginBook } from './login-store.js';
+import type { LoginStore } from './login-store.js';
 import type { CheckPassword } from './password-check.js';
 import { operationsOf, type Principal, type Session } from './principal.js';
 import type { SignedTokens } from './signed-tokens.js';
 
 export interface AuthenticatorDeps {
-  readonly book: AccountBook;
-  readonly logins: LoginBook;
+  readonly book: AccountStore;
+  readonly logins: LoginStore;
   readonly signed: SignedTokens;
   readonly checkPassword: CheckPassword;
   readonly clock: Pick<Clock, 'now'>;
@@ -25,8 +25,8 @@ export interface AuthenticatorDeps {
   readonly onInvalidate?: (() => void) | undefined;
 }
 
-/** A principal, and until when it may be remembered, in milliseconds of Unix time. */
-interface Known {
+/** A cache entry. `until` is its expiry, in milliseconds since the Unix epoch. */
+interface CacheEntry {
   readonly principal: Principal;
   readonly until: number;
 }
@@ -34,11 +34,11 @@ interface Known {
 export class Authenticator {
   readonly #deps: AuthenticatorDeps;
   readonly #secret: Uint8Array;
-  /** By the hash of the credentials; the longest known first. */
-  readonly #known = new Map<string, Known>();
-  readonly #underWay = new Map<string, Promise<Principal>>();
+  /** By credential hash, oldest first. */
+  readonly #known = new Map<string, CacheEntry>();
+  readonly #inFlight = new Map<string, Promise<Principal>>();
   #isFollowing = false;
-  /** How many changes there were so far: a principal that was read before a change is not remembered after it. */
+  /** Counts invalidations, so that a lookup that overlaps one is not cached. */
   #changes = 0;
 
   constructor(deps: AuthenticatorDeps) {
@@ -46,39 +46,38 @@ export class Authenticator {
     this.#secret = deps.random.bytes(32);
   }
 
-  /** Answers at once where it can. `unauthenticated` for credentials that are missing or not good. */
+  /** Synchronous on a cache hit. Throws `unauthenticated` for missing or invalid credentials. */
   authenticate(caller: Caller): Principal | Promise<Principal> {
     const presented = presentedBy(caller);
-    if (presented === undefined) throw new CairnError('unauthenticated', 'this server asks for credentials');
+    if (presented === undefined) throw new CairnError('unauthenticated', 'this server requires credentials');
     const key = createHmac('sha256', this.#secret).update(presented).digest('base64');
     const known = this.#known.get(key);
     if (known !== undefined && known.until > this.#deps.clock.now()) return known.principal;
-    const underWay = this.#underWay.get(key) ?? this.#find(key, caller);
-    this.#underWay.set(key, underWay);
-    return underWay;
+    const inFlight = this.#inFlight.get(key) ?? this.#find(key, caller);
+    this.#inFlight.set(key, inFlight);
+    return inFlight;
   }
 
-  /** Forgets what is known of this account, since it may have lost a right. */
+  /** Invalidates the account's cache entries. */
   forget(name: string): void {
     this.#changes++;
     this.#deps.onInvalidate?.();
     for (const [key, { principal }] of this.#known) if (principal.name === name) this.#known.delete(key);
-    // Later callers must not share an answer that was read before the change.
-    this.#underWay.clear();
+    // Later callers must not share a lookup that started before the change.
+    this.#inFlight.clear();
   }
 
-  /** Says whether `forget` is called for every change, also for those that other servers make. */
+  /** Enables caching. Set only while `forget` is called for every change, including those of other servers. */
   setFollowing(isFollowing: boolean): void {
     this.#isFollowing = isFollowing;
     this.forgetAll();
   }
 
-  /** Forgets what is known of all accounts, since each may have lost a right. */
   forgetAll(): void {
     this.#changes++;
     this.#deps.onInvalidate?.();
     this.#known.clear();
-    this.#underWay.clear();
+    this.#inFlight.clear();
   }
 
   async #find(key: string, caller: Caller): Promise<Principal> {
@@ -90,11 +89,11 @@ export class Authenticator {
       this.#remember(key, { ...known, principal });
       return principal;
     } finally {
-      if (this.#changes === changesBefore) this.#underWay.delete(key);
+      if (this.#changes === changesBefore) this.#inFlight.delete(key);
     }
   }
 
-  #remember(key: string, known: Known): void {
+  #remember(key: string, known: CacheEntry): void {
     this.#known.delete(key);
     if (this.#known.size >= limits.credentialsRememberedCountMax) {
       const [oldest] = this.#known.keys();
@@ -103,12 +102,12 @@ export class Authenticator {
     this.#known.set(key, known);
   }
 
-  async #lookUp({ authorization, address, certificateName }: Caller): Promise<Known> {
+  async #lookUp({ authorization, address, certificateName }: Caller): Promise<CacheEntry> {
     const soon = this.#deps.clock.now() + limits.credentialsRememberedMilliseconds;
     if (authorization === undefined) {
       const account = await this.#deps.book.get(certificateName ?? '');
       if (account === undefined) {
-        throw new CairnError('unauthenticated', 'the client certificate names no account of this server');
+        throw new CairnError('unauthenticated', 'the client certificate does not name an account of this server');
       }
       return { principal: principalOf(account, undefined), until: soon };
     }
@@ -118,7 +117,7 @@ export class Authenticator {
     return { principal: { ...principalOf(account, undefined), accountStamp: passwordStamp(account) }, until: soon };
   }
 
-  async #lookUpToken(text: string, soon: number): Promise<Known> {
+  async #lookUpToken(text: string, soon: number): Promise<CacheEntry> {
     const { kind, name, id, expiresAt } = await this.#deps.signed.verify(text, ['access', 'token']);
     const { principal, until } = await this.#lookUpSession(name, { kind: kind === 'access' ? 'login' : 'token', id });
     const ends = Math.min(until, (expiresAt ?? Number.POSITIVE_INFINITY) * 1000);
@@ -126,7 +125,7 @@ export class Authenticator {
     return { principal, until: Math.min(soon, ends) };
   }
 
-  async #lookUpSession(name: string, session: Session): Promise<Known> {
+  async #lookUpSession(name: string, session: Session): Promise<CacheEntry> {
     const { book, logins, clock } = this.#deps;
     const [account, login, token] = await Promise.all([
       book.get(name),
@@ -140,15 +139,15 @@ export class Authenticator {
   }
 
   /**
-   * A principal that was admitted earlier, with the rights it has now. `unauthenticated` when its account, password, login or token is
-   * gone. The expiry of an access token does not count: its login goes on.
+   * Returns an earlier principal with its current permissions. Throws `unauthenticated` if its account, password, login
+   * or token is gone. An expired access token is accepted as long as its login is valid.
    */
   async reauthenticate({ name, session, accountStamp }: Principal): Promise<Principal> {
     if (session !== undefined) return (await this.#lookUpSession(name, session)).principal;
     const account = await this.#deps.book.get(name);
     const stamps = account === undefined ? [] : [creationStamp(account), passwordStamp(account)];
     if (account !== undefined && stamps.some((stamp) => stamp === accountStamp)) return principalOf(account, undefined);
-    throw new CairnError('unauthenticated', 'the account was removed, or has another password');
+    throw new CairnError('unauthenticated', 'the account was removed or its password was changed');
   }
 }
 
@@ -164,7 +163,7 @@ function passwordStamp({ passwordHash = '' }: Account): string {
   return createHash('sha256').update(passwordHash).digest('base64');
 }
 
-/** The text that is hashed. Its first letter keeps the kinds of credentials apart. */
+/** The input of the cache key. The first letter separates the kinds of credentials. */
 function presentedBy({ authorization, certificateName }: Caller): string | undefined {
   if (authorization !== undefined) return `a${authorization}`;
   return certificateName === undefined ? undefined : `c${certificateName}`;
@@ -174,7 +173,7 @@ function principalOf(account: Account, session: Session | undefined, token?: Las
   const { name, roles } = account;
   const all = operationsOf(roles);
   const granted = all.filter((operation) => token === undefined || token.operations.includes(operation));
-  // Records of 0.2.0 lack `isLimited`. A token that may manage accounts could give itself any right, so it is never limited.
+  // Records of 0.2.0 lack `isLimited`. A token with `admin` could grant itself anything, so it is never limited.
   const isLimited = (token?.isLimited ?? granted.length < all.length) && !granted.includes('admin');
   return { name, roles, operations: new Set(granted), session, isLimited, accountStamp: creationStamp(account) };
 }

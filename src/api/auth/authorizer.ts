@@ -1,5 +1,5 @@
-// The one place that decides who may do what. A face asks before it reads anything of a request's body, and learns who makes
-// the call. On a server without accounts everybody may do everything.
+// The single point of access control. Every protocol handler calls it before reading a request's body, and receives the
+// caller's principal. A server without accounts allows everything.
 
 import type { Clock } from '../../base/clock.js';
 import type { Authenticator } from './authenticator.js';
@@ -8,19 +8,19 @@ import { authorize, everybody, nobody, type Permission, type Principal } from '.
 import { type Readmit, RevocationWatch } from './revocation-watch.js';
 
 export interface Authorizer {
-  /** Whether everybody may do everything now, since there are no accounts. */
+  /** Whether all requests are allowed, because no account exists. */
   isOpen(): boolean;
   /**
-   * Answers at once where it can. `unauthenticated` for credentials that are missing or not good, `permission_denied` when
-   * the caller lacks the right, `overloaded` after too many failed logins.
+   * Synchronous when possible. Throws `unauthenticated` for missing or invalid credentials, `permission_denied` if the
+   * caller lacks the permission, and `overloaded` after too many failed logins.
    */
-  admit(caller: Caller, need: Permission): Principal | Promise<Principal>;
+  admit(caller: Caller, permission: Permission): Principal | Promise<Principal>;
   readonly readmit: Readmit;
-  /** For calls that may last: see `RevocationWatch`. */
+  /** For long-running calls; see `RevocationWatch`. */
   readonly watch: RevocationWatch['watch'];
 }
 
-/** The gate of a server that keeps no accounts. */
+/** Allows everything. For servers that store no accounts. */
 export const openGate: Authorizer = {
   isOpen: () => true,
   admit: () => everybody,
@@ -31,30 +31,30 @@ export const openGate: Authorizer = {
 export interface AuthorizerDeps {
   readonly authenticator: Pick<Authenticator, 'authenticate' | 'reauthenticate'>;
   readonly clock: Pick<Clock, 'after'>;
-  /** Whether there are accounts now. */
+  /** Whether any account exists. */
   readonly isClosed: () => boolean;
 }
 
-export function createGate({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
-  const readmit: Readmit = async (principal, need) => {
-    if (isClosed()) authorize(await authenticator.reauthenticate(principal), need);
+export function createAuthorizer({ authenticator, clock, isClosed }: AuthorizerDeps): Authorizer {
+  const readmit: Readmit = async (principal, permission) => {
+    if (isClosed()) authorize(await authenticator.reauthenticate(principal), permission);
   };
   const revocations = new RevocationWatch(clock, readmit);
   return {
     readmit,
-    watch: (principal, need, end) => revocations.watch(principal, need, end),
+    watch: (principal, permission, end) => revocations.watch(principal, permission, end),
     isOpen: () => !isClosed(),
-    admit(caller, need) {
+    admit(caller, permission) {
       if (!isClosed()) return everybody;
-      if (need === 'public') return nobody;
+      if (permission === 'public') return nobody;
       const principal = authenticator.authenticate(caller);
-      if (!(principal instanceof Promise)) return admitted(principal, need);
-      return principal.then((found) => admitted(found, need));
+      if (!(principal instanceof Promise)) return admitted(principal, permission);
+      return principal.then((found) => admitted(found, permission));
     },
   };
 }
 
-function admitted(principal: Principal, need: Permission): Principal {
-  authorize(principal, need);
+function admitted(principal: Principal, permission: Permission): Principal {
+  authorize(principal, permission);
   return principal;
 }

@@ -1,5 +1,5 @@
-// HTTP authentication as browsers do it. A browser opens its own login dialog for a Basic challenge, also in response to a script,
-// and then sends that password with later requests until it is closed. Pages with a login form opt out of both.
+// Controls HTTP authentication in browsers. A Basic challenge opens the browser's login dialog, even for a script's
+// request, and the browser then resends that password until it exits. Pages with their own login form opt out of both.
 
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -7,9 +7,9 @@ const basic = 'Basic realm="cairn", charset="UTF-8"';
 const bearer = 'Bearer realm="cairn"';
 
 /**
- * The lines of `WWW-Authenticate` for a refused request (RFC 9110 section 11.6.1). A request that has a token, or
- * `X-Requested-With`, gets no Basic challenge. Otherwise Basic comes first, on a line of its own: Chromium looks only at the first
- * scheme of a line, and over HTTP/2 only at the first of all.
+ * The `WWW-Authenticate` lines for a rejected request (RFC 9110 section 11.6.1). A request with a token or
+ * `X-Requested-With` gets no Basic challenge. Otherwise Basic comes first, on its own line, because Chromium reads only
+ * the first scheme of a line, and over HTTP/2 only the first overall.
  */
 export function challengeFor(header: (name: string) => unknown): string[] {
   const hasOwnLogin = header('x-requested-with') !== undefined || /^bearer /i.test(`${header('authorization')}`);
@@ -17,8 +17,8 @@ export function challengeFor(header: (name: string) => unknown): string[] {
 }
 
 /**
- * The `Authorization` that counts for an RPC. With `Cairn-Ignore-Basic` a page leaves out the password that the browser adds.
- * It cannot do so by `credentials: 'omit'`, which also drops client certificates and the cookies of proxies.
+ * The effective `Authorization` of an RPC. A page sends `Cairn-Ignore-Basic` to suppress the password that the browser
+ * adds. `credentials: 'omit'` would also drop client certificates and proxy cookies.
  */
 export function authorizationOf({
   authorization,

@@ -1,5 +1,4 @@
-// Who is at the other end of a connection, as far as the socket tells: the peer's address and its certificate. The socket is
-// asked once for each connection, since Node answers slowly.
+// The address and client certificate of a connection's peer, cached per socket because Node's getters are slow.
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
@@ -7,7 +6,7 @@ import ipaddr from 'ipaddr.js';
 import type { Caller } from './credentials.js';
 
 export interface Connection extends Omit<Caller, 'authorization'> {
-  /** `ip:port`, `[ip]:port` for IPv6; empty when the connection is gone. */
+  /** `ip:port`, or `[ip]:port` for IPv6; empty if the connection is closed. */
   readonly peer: string;
 }
 
@@ -20,13 +19,13 @@ const known = new WeakMap<object, Connection>();
 export function connectionOf(socket: PeerSocket): Connection {
   let connection = known.get(socket);
   if (connection === undefined) {
-    connection = look(socket);
+    connection = readConnection(socket);
     if (connection !== gone) known.set(socket, connection);
   }
   return connection;
 }
 
-function look(socket: PeerSocket): Connection {
+function readConnection(socket: PeerSocket): Connection {
   const { remoteAddress, remotePort } = socket;
   if (remoteAddress === undefined || remotePort === undefined) return gone;
   const parsed = ipaddr.process(remoteAddress);
@@ -35,15 +34,15 @@ function look(socket: PeerSocket): Connection {
   return { peer, address, certificateName: certificateName(socket) };
 }
 
-/** The common name in the client's certificate, if the configured authorities vouch for the certificate. */
+/** The common name of the client certificate, if it was verified against the configured CAs. */
 function certificateName(socket: PeerSocket): string | undefined {
   if (socket.authorized !== true) return undefined;
   const names = socket.getPeerCertificate?.().subject?.CN as string | string[] | undefined;
-  // A certificate with several common names names nobody.
+  // A certificate with several common names is ambiguous, and identifies no account.
   return typeof names === 'string' ? names : undefined;
 }
 
-/** IPv6 addresses count by their /64, all of which belongs to one home or machine. */
+/** The key for per-address limits. IPv6 addresses are grouped by /64, which one household or host typically owns. */
 export function addressKey(address: string): string {
   if (!ipaddr.isValid(address)) return '';
   const parsed = ipaddr.process(address);

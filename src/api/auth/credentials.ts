@@ -1,14 +1,14 @@
-// What a caller presents to prove who it is, alike for every face.
+// The credentials that a caller presents, in a form shared by all protocols.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 export interface Caller {
-  /** The `Authorization` header, or what stands for it on another face. */
+  /** The `Authorization` header, or its equivalent in another protocol. */
   readonly authorization: string | undefined;
-  /** IP address, without port; empty when the connection is gone. */
+  /** The IP address without the port; empty if the connection is closed. */
   readonly address: string;
-  /** Common name in the client certificate that TLS has verified. */
+  /** The common name of the verified TLS client certificate. */
   readonly certificateName: string | undefined;
 }
 
@@ -16,16 +16,16 @@ export type Credentials =
   | { readonly scheme: 'bearer'; readonly token: string }
   | { readonly scheme: 'basic'; readonly name: string; readonly password: string };
 
-/** Reads `Bearer TOKEN` (RFC 6750) or `Basic BASE64` (RFC 7617). `unauthenticated` for anything else. */
+/** Parses `Bearer TOKEN` (RFC 6750) or `Basic BASE64` (RFC 7617). Throws `unauthenticated` for anything else. */
 export function parseAuthorization(text: string): Credentials {
   const found = /^(bearer|basic) +(\S+)\s*$/i.exec(text.slice(0, limits.credentialCharactersMax + 1));
   if (found === null || text.length > limits.credentialCharactersMax) {
-    throw new CairnError('unauthenticated', 'expected an Authorization of Bearer or of Basic');
+    throw new CairnError('unauthenticated', 'the Authorization header must be Bearer or Basic');
   }
   const value = found[2]!;
   if (found[1]!.toLowerCase() === 'bearer') return { scheme: 'bearer', token: value };
   const pair = Buffer.from(value, 'base64').toString();
   const colon = pair.indexOf(':');
-  if (colon < 0) throw new CairnError('unauthenticated', 'Basic credentials are a name, a colon and a password');
+  if (colon < 0) throw new CairnError('unauthenticated', 'Basic credentials must have the form name:password');
   return { scheme: 'basic', name: pair.slice(0, colon), password: pair.slice(colon + 1) };
 }

@@ -1,8 +1,8 @@
-// Slows down the guessing of passwords. Each account name and each address has a bucket of attempts, which refills with time. An
-// attempt is taken from both before the password is checked, so that a thousand at once gain nothing, and is given back when the
-// password was right. A login that finds a bucket emptied by checks in flight waits for their results.
-// Memory is bounded: buckets that are full again are forgotten, then the oldest. The failures of others do
-// not lock out an address that has logged in to the account before: otherwise anybody could lock out anybody.
+// Rate limits password guessing, with one token bucket per account name and one per address. An attempt is charged to
+// both before the check, so that concurrent guesses gain nothing, and is refunded unless the password was wrong. If
+// in-flight checks have emptied a bucket, a login waits for their results. An address that has logged in to an account
+// before is exempt from that account's bucket, so that an attacker cannot lock the owner out. Memory is bounded:
+// refilled buckets are dropped first, then the oldest.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,7 +10,7 @@ import { limits } from '../../base/limits.js';
 import { isAccountName } from './account-records.js';
 import { addressKey } from './connection.js';
 
-/** The end of a password check. `undecided`: the server could not check the password. */
+/** `undecided` means that the server could not check the password. */
 export type CheckOutcome = 'succeeded' | 'failed' | 'undecided';
 
 interface Bucket {
@@ -19,9 +19,9 @@ interface Bucket {
 }
 
 class Buckets {
-  /** The one that was changed longest ago first. */
+  /** Least recently changed first. */
   readonly #buckets = new Map<string, Bucket>();
-  /** Attempts that were taken for checks in flight, and may be given back. */
+  /** Attempts charged for in-flight checks, which may still be refunded. */
   readonly #pending = new Map<string, number>();
 
   constructor(
@@ -29,7 +29,6 @@ class Buckets {
     private readonly refillMilliseconds: number,
   ) {}
 
-  /** How many attempts are left for this key now. */
   left(key: string, now: number): number {
     const bucket = this.#buckets.get(key);
     if (bucket === undefined) return this.failuresCountMax;
@@ -70,20 +69,20 @@ type Charge = readonly [buckets: Buckets, key: string];
 export class FailedLogins {
   readonly #byName = new Buckets(limits.failedLoginsByNameCountMax, limits.failedLoginByNameMilliseconds);
   readonly #byAddress = new Buckets(limits.failedLoginsByAddressCountMax, limits.failedLoginByAddressMilliseconds);
-  /** Addresses, each with an account name that it has logged in to; the login that is longest ago first. */
+  /** The pairs of address and account name with a successful login, least recent first. */
   readonly #familiar = new Set<string>();
-  /** Logins that wait for checks in flight, in order of arrival. */
+  /** Logins waiting for in-flight checks, in arrival order. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(private readonly clock: Pick<Clock, 'monotonic'>) {}
 
   /**
-   * Takes an attempt for a password check. The caller must report the outcome, once, through the returned function. `overloaded`
-   * after too many recent failures of this name or address, and when too many logins wait.
+   * Charges one attempt. The caller must report the outcome exactly once through the returned function. Throws
+   * `overloaded` after too many recent failures for this name or address, or if too many logins are waiting.
    */
   async attempt(name: string, address: string): Promise<(outcome: CheckOutcome) => void> {
     const from = addressKey(address);
-    // Names that no account can have share a bucket: they may have any length, and be many.
+    // Invalid names share one bucket, since their length and number are unbounded.
     const account = isAccountName(name) ? name : '';
     const pair = `${from} ${account}`;
     for (;;) {
@@ -95,7 +94,7 @@ export class FailedLogins {
         throw new CairnError('overloaded', 'too many failed logins: try again later');
       }
       if (this.#waiting.length >= limits.loginsWaitingCountMax) {
-        throw new CairnError('overloaded', 'too many logins at once');
+        throw new CairnError('overloaded', 'too many concurrent logins');
       }
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }

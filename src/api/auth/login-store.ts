@@ -1,6 +1,6 @@
-// Logins in the metadata. A login is a family of tokens: its refresh token is exchanged for the next one at each use, and
-// only the latest is good. An older one that turns up again was copied, by its owner or by a thief, and nobody can tell
-// which of the two is asking: the whole login ends.
+// Stores logins in the metadata, with refresh token rotation and reuse detection. Each use of a refresh token replaces
+// it. Reuse of an older one means that it was copied, and the server cannot distinguish the owner from a thief, so it
+// revokes the whole login.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,31 +10,28 @@ import { prefixRange, unchanged } from '../../meta/keys.js';
 import type { KvStore, Txn } from '../../meta/kv.js';
 import { decodeRecord, encodeRecord, keyRest, type LoginRecord, loginKey, loginRecord } from './account-records.js';
 import type { Account } from './account-store.js';
-import { endDescendants } from './revoke-descendants.js';
+import { revokeDescendants } from './revoke-descendants.js';
 
 export interface Login extends Omit<LoginRecord, 'version'> {
   readonly id: string;
 }
 
-export interface LoginBookDeps {
+export interface LoginStoreDeps {
   readonly kv: KvStore;
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
-  /** Called when a login may have ended, before the caller has its answer. */
+  /** Called when a login may have ended, before the change is acknowledged. */
   readonly onChange: (name: string) => void;
 }
 
-export class LoginBook {
-  readonly #deps: LoginBookDeps;
+export class LoginStore {
+  readonly #deps: LoginStoreDeps;
 
-  constructor(deps: LoginBookDeps) {
+  constructor(deps: LoginStoreDeps) {
     this.#deps = deps;
   }
 
-  /**
-   * Begins a login. `conflict` when the account was changed since it was read. Ends the oldest login when there are too many,
-   * and deletes those that have expired.
-   */
+  /** Starts a login, deleting expired ones and the oldest above the limit. Throws `conflict` if the account changed. */
   async begin(account: Account): Promise<Login> {
     const { kv, clock, random } = this.#deps;
     const now = clock.now();
@@ -49,18 +46,18 @@ export class LoginBook {
       ],
     });
     if (gone.length > 0) this.#deps.onChange(account.name);
-    if (!succeeded) throw new CairnError('conflict', `the account ${account.name} was changed meanwhile`);
+    if (!succeeded) throw new CairnError('conflict', `account ${account.name} changed concurrently`);
     return { ...record, id };
   }
 
-  /** Undefined when the login has ended. */
+  /** Returns undefined if the login was revoked or has expired. */
   async get(name: string, id: string): Promise<Login | undefined> {
     const item = await this.#deps.kv.get(loginKey(name, id));
     const login = item && decodeRecord(loginRecord, item.value);
     return login === undefined || login.expiresAt <= this.#deps.clock.now() ? undefined : { ...login, id };
   }
 
-  /** Exchanges the refresh token of this turn for the next. `unauthenticated` when it is not the latest, which ends the login. */
+  /** Rotates refresh token number `turn`. If it is not the latest, revokes the login and throws `unauthenticated`. */
   async advance(name: string, id: string, turn: number): Promise<Login> {
     const { kv, clock } = this.#deps;
     const key = loginKey(name, id);
@@ -71,7 +68,7 @@ export class LoginBook {
     const next = { ...login, turn: turn + 1, expiresAt: now + lifeMilliseconds };
     const current = login.turn === turn;
     const { succeeded } = await this.#change(name, {
-      // When two callers bring the same token at once, one of them has a copy.
+      // Two concurrent uses of one token also count as reuse.
       compares: current ? [unchanged(key, item)] : [],
       success: current
         ? [{ kind: 'put', key, value: encodeRecord(loginRecord, next) }]
@@ -79,15 +76,15 @@ export class LoginBook {
       failure: [{ kind: 'delete', range: { start: key } }],
     });
     if (current && succeeded) return { ...next, id };
-    throw new CairnError('unauthenticated', 'the refresh token was used before: the login has ended');
+    throw new CairnError('unauthenticated', 'the refresh token was already used, so the login has been revoked');
   }
 
-  /** Ends a login and its descendants. Returns whether there was a login to end. */
+  /** Revokes a login and its descendants. Returns whether the login existed. */
   async end(name: string, id: string): Promise<boolean> {
     const { results } = await this.#change(name, {
       success: [{ kind: 'delete', range: { start: loginKey(name, id) } }],
     });
-    await endDescendants(this.#deps, { name, kind: 'login', id });
+    await revokeDescendants(this.#deps, { name, kind: 'login', id });
     const [result] = results;
     return result?.kind === 'delete' && result.deleted > 0;
   }
@@ -102,7 +99,7 @@ export class LoginBook {
     try {
       return await this.#deps.kv.txn(txn);
     } finally {
-      // Also after a failure: the transaction may have been committed all the same.
+      // Also after an error, since the transaction may still have committed.
       this.#deps.onChange(name);
     }
   }
@@ -110,7 +107,7 @@ export class LoginBook {
 
 const lifeMilliseconds = limits.refreshTokenSeconds * 1000;
 
-/** Logins to delete before another begins: those that have expired, and of the rest the oldest beyond the limit. */
+/** The logins to delete before adding one: those that have expired, and the oldest of the rest above the limit. */
 function superfluous(logins: readonly Login[], now: number): Login[] {
   const living = logins.filter(({ expiresAt }) => expiresAt > now).sort((a, b) => a.createdAt - b.createdAt);
   const beyond = Math.max(0, living.length - (limits.loginsPerAccountCountMax - 1));

@@ -1,5 +1,5 @@
-// The right that each RPC needs; HTTP routes name theirs themselves. A method of a listed service without an entry fails to
-// compile, and a service that is not listed fails when the face is put together.
+// The permission that each RPC requires. (HTTP routes declare their own.) A missing method of a listed service is a
+// compile error, and a missing service fails when the RPC handler is built.
 
 import type { DescService } from '@bufbuild/protobuf';
 import { assert } from '../../base/errors.js';
@@ -29,7 +29,7 @@ import { ContentAddressableStorage } from '../../gen/zako/v1/cas/cas_pb.js';
 import { Transport } from '../../gen/zako/v1/transport/transport_pb.js';
 import type { Permission } from './principal.js';
 
-const ofMethods: ReadonlyMap<string, Permission> = new Map([
+const methodPermissions: ReadonlyMap<string, Permission> = new Map([
   ...service(ContentAddressableStorage, { negotiateBlobs: 'read', getTransportDetails: 'read' }),
   ...service(Transport, { download: 'read', upload: 'write' }),
   ...service(BlobService, {
@@ -123,7 +123,7 @@ const ofMethods: ReadonlyMap<string, Permission> = new Map([
     getMetaStatus: 'admin',
   }),
   ...service(AccountService, {
-    // These hand out credentials, or take them in the request itself.
+    // These issue credentials, or carry them in the request message.
     login: 'public',
     register: 'public',
     refreshToken: 'public',
@@ -134,7 +134,7 @@ const ofMethods: ReadonlyMap<string, Permission> = new Map([
     deleteUser: 'admin',
     setRoles: 'admin',
     rotateSigningKey: 'admin',
-    // For the caller's own account. For other accounts the methods themselves ask for `admin`.
+    // For the caller's own account. The methods themselves require `admin` for other accounts.
     setPassword: 'account',
     createToken: 'account',
     listTokens: 'account',
@@ -147,12 +147,12 @@ const ofMethods: ReadonlyMap<string, Permission> = new Map([
     batchUpdateBlobs: 'write',
     batchReadBlobs: 'read',
     getTree: 'read',
-    // It stores chunks.
+    // Splitting stores the chunks.
     splitBlob: 'write',
     spliceBlob: 'write',
   }),
   ...service(ByteStream, { read: 'read', write: 'write', queryWriteStatus: 'write' }),
-  // Load balancers have no accounts, and the descriptions of the services are in the public source.
+  // Load balancers have no accounts, and the service descriptors are in the public source anyway.
   ...service(Health, { check: 'public', list: 'public', watch: 'public' }),
   ...service(ServerReflection, { serverReflectionInfo: 'public' }),
   ...service(ServerReflectionAlpha, { serverReflectionInfo: 'public' }),
@@ -160,18 +160,18 @@ const ofMethods: ReadonlyMap<string, Permission> = new Map([
 
 /** `method` is `package.Service/Method`. */
 export function permissionOfMethod(method: string): Permission {
-  const need = ofMethods.get(method);
-  assert(need !== undefined, `${method} has its entry in api/auth/method-needs.ts`);
-  return need;
+  const permission = methodPermissions.get(method);
+  assert(permission !== undefined, `${method} has no entry in api/auth/method-permissions.ts`);
+  return permission;
 }
 
 /** Whether callers without credentials may call this method. */
 export function isPublicMethod(method: string): boolean {
-  return ofMethods.get(method) === 'public';
+  return methodPermissions.get(method) === 'public';
 }
 
-function service<S extends DescService>(descriptor: S, needs: Readonly<Record<keyof S['method'], Permission>>) {
+function service<S extends DescService>(descriptor: S, permissions: Readonly<Record<keyof S['method'], Permission>>) {
   return descriptor.methods.map(
-    ({ localName, name }) => [`${descriptor.typeName}/${name}`, needs[localName as keyof S['method']]] as const,
+    ({ localName, name }) => [`${descriptor.typeName}/${name}`, permissions[localName as keyof S['method']]] as const,
   );
 }

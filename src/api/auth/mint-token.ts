@@ -1,7 +1,8 @@
-// Makes a lasting token. It never allows more than its account may do, nor more than its maker may do.
+// Creates a long-lived token, with no more permissions than its account and its creator have.
 //
-// A maker that has proved the password, with this call or with a login of the last `freshLoginSeconds`, creates an independent token.
-// So does a certificate. Any other token is a child of the login or token that created it: it expires no later, and ends with it.
+// The token is independent if the creator presented a certificate, or the password with this call or within the last
+// `freshLoginSeconds`. Otherwise it is a child of the creator's login or token: it expires no later, and is revoked
+// with it.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -11,50 +12,53 @@ import type { LastingToken } from './account-store.js';
 import type { Accounts } from './accounts.js';
 import { type Operation, operationsOf, type Principal } from './principal.js';
 
-export interface TokenWish {
-  /** The account it is for. */
+export interface TokenRequest {
+  /** The account that the token is for. */
   readonly name: string;
   readonly label: string;
-  /** Empty: all that the account and the maker may do. */
+  /** If empty, all operations that both the account and the creator have. */
   readonly operations: readonly Operation[];
-  /** 0: until it is revoked, or until its parent ends. */
+  /** The lifetime. With 0, the token lasts until it or its parent is revoked or expires. */
   readonly seconds: number;
 }
 
 /**
- * `permission_denied` for an operation that the account or the maker may not do, `invalid_argument` for an impossible time;
- * otherwise fails as `AccountBook.createToken` does.
+ * Throws `permission_denied` for an operation that the account or the creator lacks, `invalid_argument` for an invalid
+ * lifetime, and the errors of `AccountStore.createToken`.
  */
 export async function mintToken(
   { book, logins, signed }: Pick<Accounts, 'book' | 'logins' | 'signed'>,
   clock: Pick<Clock, 'now'>,
-  maker: Principal,
-  { name, label, operations: asked, seconds }: TokenWish,
+  creator: Principal,
+  { name, label, operations: requested, seconds }: TokenRequest,
 ): Promise<{ readonly text: string; readonly token: LastingToken }> {
   if (seconds < 0 || seconds > limits.lastingTokenSecondsMax) {
-    throw new CairnError('invalid_argument', `a token cannot last ${seconds} seconds`);
+    throw new CairnError('invalid_argument', `invalid token lifetime: ${seconds} seconds`);
   }
   const account = await book.get(name);
-  if (account === undefined) throw new CairnError('not_found', `there is no account ${JSON.stringify(name)}`);
-  const grantable = operationsOf(account.roles).filter((operation) => maker.operations.has(operation));
-  const operations = asked.length === 0 ? grantable : asked;
+  if (account === undefined) throw new CairnError('not_found', `account ${JSON.stringify(name)} not found`);
+  const grantable = operationsOf(account.roles).filter((operation) => creator.operations.has(operation));
+  const operations = requested.length === 0 ? grantable : requested;
   for (const operation of operations) {
     if (grantable.includes(operation)) continue;
-    throw new CairnError('permission_denied', `this token of ${name} cannot be good for ${operation}`);
+    throw new CairnError(
+      'permission_denied',
+      `cannot grant ${operation} to a token of ${name}: the account or the caller lacks that permission`,
+    );
   }
   const wanted = seconds === 0 ? Number.POSITIVE_INFINITY : Math.floor(clock.now() / 1000) + seconds;
-  const origin = await originOf({ book, logins }, clock.now(), maker);
+  const origin = await originOf({ book, logins }, clock.now(), creator);
   const last = 'parent' in origin ? Math.min(wanted, Math.floor(origin.expiresAt / 1000)) : wanted;
   const expiresAt = last === Number.POSITIVE_INFINITY ? undefined : last;
   const token = await book.createToken(name, {
     ...{ label, operations, expiresAt: expiresAt && expiresAt * 1000 },
-    ...((asked.length > 0 || maker.isLimited) && { isLimited: true }),
+    ...((requested.length > 0 || creator.isLimited) && { isLimited: true }),
     ...('parent' in origin ? { parent: origin.parent } : isSavedLogin({ label }) && origin),
   });
   return { text: await signed.sign({ kind: 'token', name, id: token.id, turn: 0, expiresAt }), token };
 }
 
-/** When the maker proved the password, or else the parent of the new token and its end. In milliseconds of Unix time. */
+/** When the creator last presented the password, or else the token's parent and its expiry. Unix milliseconds. */
 type Origin = { readonly passwordAt: number } | { readonly parent: Credential; readonly expiresAt: number };
 
 async function originOf(

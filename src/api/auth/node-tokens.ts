@@ -1,5 +1,5 @@
-// What the nodes of a cluster prove to one another with: short-lived tokens, signed by the key in the metadata that they share. So
-// nodes need no accounts and no configuration, and an exchanged key ends their tokens, whereupon they sign new ones.
+// Node-to-node authentication with short-lived tokens, signed with the key in the shared metadata, so nodes need no
+// accounts or configuration. After a key rotation, each node signs a new token.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -7,18 +7,16 @@ import { limits } from '../../base/limits.js';
 import { operationsOf, type Principal } from './principal.js';
 import type { SignedTokens, TokenClaims } from './signed-tokens.js';
 
-/** The header of a call between nodes. */
 export const nodeTokenHeader = 'x-cairn-node';
 
-interface KeyTurns {
-  /** Changes whenever the signing key may have. */
+interface KeyGeneration {
+  /** Changes whenever the signing key may have changed. */
   keyTurn(): number;
 }
 
-export interface NodeTokenDeps extends KeyTurns {
+export interface NodeTokenDeps extends KeyGeneration {
   readonly signed: Pick<SignedTokens, 'sign'>;
   readonly clock: Pick<Clock, 'now'>;
-  /** This node. */
   readonly nodeId: string;
 }
 
@@ -31,7 +29,7 @@ export class NodeToken {
     this.#deps = deps;
   }
 
-  /** Fails as the metadata does, when there is no good token at hand. */
+  /** Returns the cached token, or signs a new one, which may need a metadata read. */
   async text(): Promise<string> {
     const { signed, clock, nodeId } = this.#deps;
     const keyTurn = this.#deps.keyTurn();
@@ -52,8 +50,8 @@ export class NodeToken {
   }
 }
 
-export interface NodeAuthorizerDeps extends KeyTurns {
-  /** As `SignedTokens.verify` does for tokens of nodes. */
+export interface NodeAuthorizerDeps extends KeyGeneration {
+  /** `SignedTokens.verify` for node tokens. */
   verify(text: string): Promise<TokenClaims>;
   readonly clock: Pick<Clock, 'now'>;
 }
@@ -61,26 +59,26 @@ export interface NodeAuthorizerDeps extends KeyTurns {
 interface KnownNode {
   readonly principal: Principal;
   readonly keyTurn: number;
-  /** In milliseconds of Unix time. */
+  /** Milliseconds since the Unix epoch. */
   readonly until: number;
 }
 
-/** Tells nodes from all other callers. Each token is verified once, and then remembered. */
+/** Admits only the cluster's nodes. Each token is verified once and then cached. */
 export class NodeAuthorizer {
   readonly #deps: NodeAuthorizerDeps;
-  /** By token, the longest known first. */
+  /** By token, oldest first. */
   readonly #known = new Map<string, KnownNode>();
 
   constructor(deps: NodeAuthorizerDeps) {
     this.#deps = deps;
   }
 
-  /** Answers at once where it can. `unauthenticated` without a good token. */
+  /** Synchronous on a cache hit. Throws `unauthenticated` without a valid token. */
   admit(token: string | null): Principal | Promise<Principal> {
-    if (token === null) throw new CairnError('unauthenticated', 'only the nodes of this cluster may call this');
+    if (token === null) throw new CairnError('unauthenticated', 'only nodes of this cluster may call this method');
     const known = this.#known.get(token);
-    const isGood = known?.keyTurn === this.#deps.keyTurn() && this.#deps.clock.now() < known.until;
-    return isGood ? known.principal : this.#verify(token);
+    const isValid = known?.keyTurn === this.#deps.keyTurn() && this.#deps.clock.now() < known.until;
+    return isValid ? known.principal : this.#verify(token);
   }
 
   async #verify(token: string): Promise<Principal> {

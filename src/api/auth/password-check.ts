@@ -1,21 +1,21 @@
-// Checks whether a password is an account's. Unknown names take as long and get the same answer as wrong passwords, and both
-// count against the name and the address that they came from.
+// Verifies an account's password. An unknown name takes as long as a wrong password and gets the same error, which
+// prevents account enumeration. Both count against the rate limits of the name and the address.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import type { Account, AccountBook } from './account-store.js';
+import type { Account, AccountStore } from './account-store.js';
 import type { FailedLogins } from './failed-logins.js';
 import type { PasswordHasher } from './password-hasher.js';
 
 export interface PasswordCheckDeps {
-  readonly book: Pick<AccountBook, 'get'>;
+  readonly book: Pick<AccountStore, 'get'>;
   readonly hasher: PasswordHasher;
   readonly failures: FailedLogins;
 }
 
 export type CheckPassword = (name: string, password: string, address: string) => Promise<Account>;
 
-/** Answers the account; `unauthenticated` when the password is not the account's, `overloaded` after too many failures. */
+/** The check throws `unauthenticated` for a wrong password, and `overloaded` after too many failures. */
 export function passwordCheck({ book, hasher, failures }: PasswordCheckDeps): CheckPassword {
   return async (name, password, address) => {
     const report = await failures.attempt(name, address);
@@ -31,16 +31,16 @@ export function passwordCheck({ book, hasher, failures }: PasswordCheckDeps): Ch
     }
     if (!good || !sane || account === undefined) {
       report('failed');
-      throw new CairnError('unauthenticated', 'wrong name or password');
+      throw new CairnError('unauthenticated', 'wrong user name or password');
     }
     report('succeeded');
     return account;
   };
 }
 
-/** `invalid_argument` for a password that is too short, or so long that hashing it costs too much. */
+/** Throws `invalid_argument` if the password is too short, or too long to hash cheaply. */
 export function refuseWeak(password: string): void {
   if (password.length >= limits.passwordCharactersMin && password.length <= limits.passwordCharactersMax) return;
   const bounds = `${limits.passwordCharactersMin} to ${limits.passwordCharactersMax}`;
-  throw new CairnError('invalid_argument', `a password has ${bounds} characters`);
+  throw new CairnError('invalid_argument', `a password must have ${bounds} characters`);
 }

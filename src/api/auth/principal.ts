@@ -1,12 +1,9 @@
-// Who makes a call, and what that caller may do. An account has roles; roles stand for operations; a token may be limited to
-// some of them. `authorize` alone decides, for every face.
+// The permission model. An account has roles, each role grants operations, and a token may be limited to some of them.
+// `authorize` makes the decision for all protocols.
 
 import { CairnError } from '../../base/errors.js';
 
-/**
- * What can be done here: read, store, delete, manage accounts and the server, and what only the nodes of a cluster do to one
- * another.
- */
+/** `admin` covers managing accounts and the server. `node` covers calls between the nodes of a cluster. */
 export const operations = ['read', 'write', 'delete', 'admin', 'node'] as const;
 export type Operation = (typeof operations)[number];
 
@@ -20,17 +17,17 @@ const operationsOfRole: Readonly<Record<Role, readonly Operation[]>> = {
   node: ['read', 'write', 'delete', 'node'],
 };
 
-/** What a method or a route requires of its caller: the right to an operation, any account, or nothing. */
+/** What a method or route requires of its caller: an operation, any account, or nothing. */
 export type Permission = Operation | 'account' | 'public';
 
-/** The login or the token that a principal was admitted with: both can be ended. */
+/** The revocable login or token with which a principal authenticated. */
 export interface Session {
   readonly kind: 'login' | 'token';
   readonly id: string;
 }
 
 export interface Principal {
-  /** The account's name; empty for `everybody` and `nobody`. */
+  /** The account's name; empty for the unrestricted and the anonymous principal. */
   readonly name: string;
   readonly roles: readonly Role[];
   readonly operations: ReadonlySet<Operation>;
@@ -39,15 +36,15 @@ export interface Principal {
   /** The caller presented a token that was restricted to some operations, and `admin` is not among them. */
   readonly isLimited?: boolean;
   /**
-   * Tells the account from a later one of the same name and, if the caller presented the password, from the account after a change
-   * of password. Undefined for callers without an account.
+   * Distinguishes the account from a later one of the same name and, if the caller presented the password, from the
+   * account after a password change. Undefined for callers without an account.
    */
   readonly accountStamp?: string;
   /** Set if the authenticator has cached this principal: when its entry expires, in Unix milliseconds. */
   readonly cachedUntil?: number;
 }
 
-/** Every caller of a server without accounts. It may do everything. */
+/** The principal of every caller on a server without accounts. */
 export const everybody: Principal = {
   name: '',
   roles: [],
@@ -55,7 +52,7 @@ export const everybody: Principal = {
   session: undefined,
 };
 
-/** A caller that was not asked for credentials, because what it wants is public. */
+/** The principal of a request for something public, whose credentials are not checked. */
 export const nobody: Principal = { name: '', roles: [], operations: new Set(), session: undefined };
 
 /** All operations of the roles, in the order of `operations`. */
@@ -64,8 +61,8 @@ export function operationsOf(held: readonly Role[]): Operation[] {
   return operations.filter((operation) => granted.has(operation));
 }
 
-/** `permission_denied` unless the principal may do what is needed. */
-export function authorize({ name, operations: granted }: Principal, need: Permission): void {
-  if (need === 'public' || need === 'account' || granted.has(need)) return;
-  throw new CairnError('permission_denied', `this takes the right "${need}", which ${JSON.stringify(name)} has not`);
+/** Throws `permission_denied` unless the principal has the permission. */
+export function authorize({ name, operations: granted }: Principal, permission: Permission): void {
+  if (permission === 'public' || permission === 'account' || granted.has(permission)) return;
+  throw new CairnError('permission_denied', `${JSON.stringify(name)} lacks the "${permission}" permission`);
 }

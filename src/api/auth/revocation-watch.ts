@@ -1,20 +1,20 @@
-// Ends calls in flight whose credentials were revoked. A call is admitted once, but a watch or a live stream has no end of its own; so
-// one timer checks the callers of all registered calls again, each distinct caller once. A server that cannot check, because it is
-// cut off from the metadata, ends the calls as well. Registering costs a call one entry in a set.
+// Ends in-flight calls whose credentials were revoked. A call is authorized once, but a watch or a live stream can run
+// indefinitely, so one timer rechecks all registered calls, once per distinct caller. It fails closed: a server that
+// cannot reach the metadata also ends the calls. Registering a call costs one set entry.
 
 import type { Clock } from '../../base/clock.js';
 import { errorCode } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { Permission, Principal } from './principal.js';
 
-/** Throws `unauthenticated` or `permission_denied` if a principal that was admitted earlier would be refused now. */
-export type Readmit = (principal: Principal, need: Permission) => Promise<void>;
+/** Throws `unauthenticated` or `permission_denied` if a previously admitted principal would now be rejected. */
+export type Readmit = (principal: Principal, permission: Permission) => Promise<void>;
 
 interface WatchedCall {
   readonly principal: Principal;
-  readonly need: Permission;
+  readonly permission: Permission;
   readonly end: () => void;
-  /** Checks that have begun since the last one that succeeded. */
+  /** The number of checks started since the last successful one. */
   unconfirmedCount: number;
 }
 
@@ -29,10 +29,10 @@ export class RevocationWatch {
     this.#readmit = readmit;
   }
 
-  /** Calls `end` at most once, within a minute after the principal has lost the right. The returned function stops watching. */
-  watch(principal: Principal, need: Permission, end: () => void): () => void {
-    if (need === 'public') return () => {};
-    const call = { principal, need, end, unconfirmedCount: 0 };
+  /** Calls `end` at most once, within a minute of the permission's loss. The returned function stops watching. */
+  watch(principal: Principal, permission: Permission, end: () => void): () => void {
+    if (permission === 'public') return () => {};
+    const call = { principal, permission, end, unconfirmedCount: 0 };
     this.#calls.add(call);
     this.#schedule();
     return () => void this.#calls.delete(call);
@@ -55,9 +55,9 @@ export class RevocationWatch {
         this.#end(call);
         continue;
       }
-      const { principal, need } = call;
-      const key = `${principal.name} ${principal.session?.id ?? principal.accountStamp} ${need}`;
-      const check = checks.get(key) ?? this.#readmit(principal, need);
+      const { principal, permission } = call;
+      const key = `${principal.name} ${principal.session?.id ?? principal.accountStamp} ${permission}`;
+      const check = checks.get(key) ?? this.#readmit(principal, permission);
       checks.set(key, check);
       check.then(
         () => {

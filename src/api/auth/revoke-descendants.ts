@@ -1,6 +1,6 @@
-// Ends tokens whose parent, the login or token that they were created with, is gone. Their records are deleted, so servers of
-// releases that know nothing of parents refuse them too. A link is deleted after all that descends from it, so a run that was
-// interrupted can be repeated, and any number of servers may run at once.
+// Revokes tokens whose parent login or token is gone. It deletes their records, so that older releases, which ignore
+// parents, reject them too. Each link is deleted after its descendants, so the operation is idempotent, survives
+// interruption, and can run on several servers concurrently.
 
 import { limits } from '../../base/limits.js';
 import { prefixRange } from '../../meta/keys.js';
@@ -9,12 +9,12 @@ import { type Credential, childrenPrefix, credentialKey, linkOfKey } from './acc
 
 export interface DescendantsDeps {
   readonly kv: Pick<KvStore, 'get' | 'range' | 'txn'>;
-  /** Called with the account of each token that may have ended. */
+  /** Called with the account of each token that may have been revoked. */
   readonly onChange: (name: string) => void;
 }
 
-/** `of` limits the search to the children of one login or token, or of those of one account. */
-export async function endDescendants(deps: DescendantsDeps, of?: Credential | string): Promise<void> {
+/** `of` limits the search to the children of one credential, or of one account's credentials. */
+export async function revokeDescendants(deps: DescendantsDeps, of?: Credential | string): Promise<void> {
   const { kv, onChange } = deps;
   const remove = (start: Uint8Array) => kv.txn({ success: [{ kind: 'delete', range: { start } }] });
   for (let after: Uint8Array | undefined, more = true; more; ) {
@@ -22,9 +22,9 @@ export async function endDescendants(deps: DescendantsDeps, of?: Credential | st
     for (const { key } of page.items) {
       const { parent, child } = linkOfKey(key);
       if ((await kv.get(credentialKey(parent))) !== undefined) continue;
-      // A token can be created only while its parent has a record, so the child gets no children after this.
+      // Creating a token requires its parent's record, so the child cannot gain children after this delete.
       await remove(credentialKey(child)).finally(() => onChange(child.name));
-      await endDescendants(deps, child);
+      await revokeDescendants(deps, child);
       await remove(key);
     }
     after = page.items.at(-1)?.key;

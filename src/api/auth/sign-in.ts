@@ -1,4 +1,4 @@
-// Login, registration, refreshing and logout: they hand out tokens and make them void.
+// Login, registration, token refresh and logout.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
@@ -8,18 +8,17 @@ import type { Accounts } from './accounts.js';
 import { refuseWeak } from './password-check.js';
 import type { Principal, Role } from './principal.js';
 
-/** What a login hands out. */
 export interface IssuedTokens {
   readonly accessToken: string;
   readonly refreshToken: string;
-  /** Seconds that the access token lasts. */
+  /** The access token's lifetime in seconds. */
   readonly expiresIn: number;
 }
 
 export interface SignInDeps {
   readonly accounts: Accounts;
   readonly clock: Pick<Clock, 'now'>;
-  /** The role of accounts that register themselves; undefined: none may. */
+  /** The role of self-registered accounts; undefined if registration is disabled. */
   readonly registrationRole: Role | undefined;
 }
 
@@ -27,7 +26,7 @@ export interface Registration {
   readonly name: string;
   readonly password: string;
   readonly email: string;
-  /** Address of the caller. Registrations count like failed logins, so that nobody makes thousands. */
+  /** The caller's address. A registration counts as a failed login, which rate limits registrations. */
   readonly address: string;
 }
 
@@ -38,17 +37,17 @@ export class SignIn {
     this.#deps = deps;
   }
 
-  /** `unauthenticated` or `overloaded`, as `CheckPassword` says. */
+  /** Throws `unauthenticated` or `overloaded`; see `passwordCheck`. */
   async login(name: string, password: string, address: string): Promise<IssuedTokens & { readonly account: Account }> {
     const account = await this.#deps.accounts.checkPassword(name, password, address);
     return { account, ...(await this.#begin(account)) };
   }
 
-  /** `failed_precondition` where registration is off, or there is no account yet; otherwise fails as `AccountBook.add` does. */
+  /** Throws `failed_precondition` if registration is disabled or no account exists. See also `AccountStore.add`. */
   async register({ name, password, email, address }: Registration): Promise<IssuedTokens & { account: Account }> {
     const { accounts, registrationRole } = this.#deps;
     if (registrationRole === undefined || !accounts.exist()) {
-      throw new CairnError('failed_precondition', 'this server makes no accounts for strangers');
+      throw new CairnError('failed_precondition', 'registration is disabled on this server');
     }
     refuseWeak(password);
     const report = await accounts.failures.attempt(name, address);
@@ -58,23 +57,23 @@ export class SignIn {
     return { account, ...(await this.#begin(account)) };
   }
 
-  /** `unauthenticated` for a refresh token that is not good; one that was used before ends its login. */
+  /** Throws `unauthenticated` for an invalid refresh token. A reused one also revokes its login. */
   async refresh(refreshToken: string): Promise<IssuedTokens> {
     const { signed, logins } = this.#deps.accounts;
     const { name, id, turn } = await signed.verify(refreshToken, ['refresh']);
     return this.#issue(name, id, (await logins.advance(name, id, turn)).turn);
   }
 
-  /** Ends the login of a refresh token, even of one that was used. `unauthenticated` for one that is not good or has expired. */
+  /** Revokes the login of a refresh token, even a used one. Throws `unauthenticated` if it is invalid or expired. */
   async logout(refreshToken: string): Promise<void> {
     const { signed, logins } = this.#deps.accounts;
     const { name, id } = await signed.verify(refreshToken, ['refresh']);
     await logins.end(name, id);
   }
 
-  /** Ends the login that a principal was admitted with. `failed_precondition` when it was admitted with something else. */
+  /** Revokes the principal's login. Throws `failed_precondition` if it authenticated in another way. */
   async logoutOf({ name, session }: Principal): Promise<void> {
-    if (session?.kind !== 'login') throw new CairnError('failed_precondition', 'these credentials are no login');
+    if (session?.kind !== 'login') throw new CairnError('failed_precondition', 'these credentials are not a login');
     await this.#deps.accounts.logins.end(name, session.id);
   }
 

@@ -1,6 +1,6 @@
-// The tokens that callers are given: JSON Web Tokens (RFC 7519), signed with HMAC-SHA256 by the key of this store. A token names
-// its account, its kind, and the record of the login or token that it belongs to. It is good only as long as there is that
-// record, which the authenticator checks. Tokens of nodes have no records.
+// Signs and verifies JSON Web Tokens (RFC 7519) with HMAC-SHA256 and the store's signing key. A token names its
+// account, its kind, and its login or token record. It is valid only while that record exists, which the authenticator
+// checks. Node tokens have no record.
 
 import { errors, jwtVerify, SignJWT } from 'jose';
 import { type Clock, dateAt } from '../../base/clock.js';
@@ -8,25 +8,25 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { SigningKeys } from './signing-keys.js';
 
-/** `access` and `refresh` belong to a login, `token` stands for itself, and `node` for a node of the cluster. */
+/** `access` and `refresh` belong to a login, `token` is a long-lived token, and `node` identifies a node. */
 export type TokenKind = 'access' | 'refresh' | 'token' | 'node';
 
 export interface TokenClaims {
   readonly kind: TokenKind;
   /** The account's or the node's name. */
   readonly name: string;
-  /** Id of the login's or the token's record; empty for a node. */
+  /** The id of the login or token record; empty for a node. */
   readonly id: string;
-  /** Which of a login's refresh tokens it is, counted from 0; 0 for other kinds. */
+  /** A refresh token's sequence number within its login, starting at 0. Always 0 for other kinds. */
   readonly turn: number;
-  /** When it ends, in seconds of Unix time; undefined when it does not. */
+  /** Seconds since the Unix epoch; undefined if the token never expires. */
   readonly expiresAt: number | undefined;
 }
 
 const issuer = 'cairn';
 const algorithm = 'HS256';
 
-/** The keys, or a function that is asked for them at each use. */
+/** The keys, or a function that fetches them on each use. */
 export type KeySource = SigningKeys | (() => Promise<SigningKeys>);
 
 export class SignedTokens {
@@ -38,7 +38,6 @@ export class SignedTokens {
     this.#clock = clock;
   }
 
-  /** Uses these keys from now on. */
   use(keys: KeySource): void {
     this.#keys = keys;
   }
@@ -53,9 +52,9 @@ export class SignedTokens {
     return (expiresAt === undefined ? jwt : jwt.setExpirationTime(expiresAt)).sign(current);
   }
 
-  /** `unauthenticated` for a token that this store did not sign, that is of another kind, or that has expired, or its key. */
+  /** Throws `unauthenticated` for a bad signature, a wrong kind, or an expired token or key. */
   async verify(text: string, kinds: readonly TokenKind[]): Promise<TokenClaims> {
-    if (text.length > limits.credentialCharactersMax) throw notGood();
+    if (text.length > limits.credentialCharactersMax) throw invalidToken();
     const { current, earlier } = await this.#presentKeys();
     const claims = await this.#verifyBy(current, text, kinds);
     if (claims !== undefined) return claims;
@@ -65,31 +64,31 @@ export class SignedTokens {
       if (claims === undefined) continue;
       return { ...claims, expiresAt: Math.min(claims.expiresAt ?? Number.POSITIVE_INFINITY, until / 1000) };
     }
-    throw notGood();
+    throw invalidToken();
   }
 
   async #presentKeys(): Promise<SigningKeys> {
     return typeof this.#keys === 'function' ? this.#keys() : this.#keys;
   }
 
-  /** Undefined for a token that this key did not sign. */
+  /** Returns undefined if the token was not signed with this key. */
   async #verifyBy(key: Uint8Array, text: string, kinds: readonly TokenKind[]): Promise<TokenClaims | undefined> {
     try {
       const options = { issuer, algorithms: [algorithm], currentDate: dateAt(this.#clock.now()) };
       const { sub, kind, sid, turn = 0, exp } = (await jwtVerify(text, key, options)).payload;
       const known = kinds.find((each) => each === kind);
-      if (known === undefined || typeof sub !== 'string' || typeof sid !== 'string') throw notGood();
-      if (typeof turn !== 'number') throw notGood();
+      if (known === undefined || typeof sub !== 'string' || typeof sid !== 'string') throw invalidToken();
+      if (typeof turn !== 'number') throw invalidToken();
       return { kind: known, name: sub, id: sid, turn, expiresAt: exp };
     } catch (error) {
       if (error instanceof errors.JWSSignatureVerificationFailed) return undefined;
       if (error instanceof errors.JWTExpired) throw new CairnError('unauthenticated', 'the token has expired');
-      if (error instanceof errors.JOSEError) throw notGood();
+      if (error instanceof errors.JOSEError) throw invalidToken();
       throw error;
     }
   }
 }
 
-function notGood(): CairnError {
-  return new CairnError('unauthenticated', 'the token is not good');
+function invalidToken(): CairnError {
+  return new CairnError('unauthenticated', 'the token is invalid');
 }

@@ -43,7 +43,7 @@ describe('accounts', () => {
     expect(await names()).toEqual(['root']);
   });
 
-  it('begin with an admin, and keep one', async () => {
+  it('must start with an admin, and always keep one', async () => {
     await expect(test.add('bob', 'writer')).rejects.toEqual(coded('failed_precondition'));
     await test.add('root', 'admin');
     await test.add('bob', 'writer');
@@ -59,7 +59,7 @@ describe('accounts', () => {
     expect(await names()).toEqual([]);
   });
 
-  it('keep an admin when two remove one another', async () => {
+  it('keep an admin when two admins remove each other', async () => {
     for (let i = 0; i < 10; i++) {
       for (const name of ['a', 'b']) if (!(await names()).includes(name)) await test.add(name, 'admin');
       await Promise.allSettled(['a', 'b'].map((name) => test.accounts.book.remove(name)));
@@ -67,14 +67,14 @@ describe('accounts', () => {
     }
   });
 
-  it('change their roles, but the last admin stays one', async () => {
+  it('can change roles, except for the last admin', async () => {
     const { book } = test.accounts;
     await test.add('root', 'admin');
     await test.add('ann', 'writer');
     expect(await book.setRoles('ann', ['reader', 'reader'])).toMatchObject({ name: 'ann', roles: ['reader'] });
     await expect(book.setRoles('root', ['writer'])).rejects.toEqual(coded('failed_precondition'));
     await expect(book.setRoles('ann', [])).rejects.toEqual(coded('invalid_argument'));
-    await expect(book.setRoles('nobody', ['reader'])).rejects.toEqual(coded('not_found'));
+    await expect(book.setRoles('unknown', ['reader'])).rejects.toEqual(coded('not_found'));
     expect(await book.get('root')).toMatchObject({ roles: ['admin'] });
     await book.setRoles('ann', ['admin', 'node']);
     expect(await book.setRoles('root', ['reader'])).toMatchObject({ roles: ['reader'] });
@@ -82,7 +82,7 @@ describe('accounts', () => {
     await test.accounts.checkPassword('ann', password, '');
   });
 
-  it('keep an admin when two take it from one another', async () => {
+  it('keep an admin when two admins demote each other', async () => {
     for (const name of ['a', 'b']) await test.add(name, 'admin');
     for (let i = 0; i < 10; i++) {
       await Promise.allSettled(['a', 'b'].map((name) => test.accounts.book.setRoles(name, ['reader'])));
@@ -92,13 +92,13 @@ describe('accounts', () => {
     }
   });
 
-  it('are not there to be removed or changed when they are not there', async () => {
+  it('cannot be removed or changed if they do not exist', async () => {
     await expect(test.accounts.book.remove('ann')).rejects.toEqual(coded('not_found'));
     await expect(test.accounts.book.setPassword('ann', 'hash')).rejects.toEqual(coded('not_found'));
     await expect(test.accounts.book.revokeToken('ann', 'id')).rejects.toEqual(coded('not_found'));
   });
 
-  it('take logins and tokens along', async () => {
+  it('are removed with their logins and tokens', async () => {
     await test.add('root', 'admin');
     const { items: before } = await test.kv.range(everyKey);
     await test.add('ann', 'writer');
@@ -122,10 +122,10 @@ describe('accounts', () => {
   });
 });
 
-describe('lasting tokens', () => {
+describe('long-lived tokens', () => {
   beforeEach(() => test.add('root', 'admin'));
 
-  it('are made, listed and revoked', async () => {
+  it('are created, listed and revoked', async () => {
     const { book } = test.accounts;
     const first = await book.createToken('root', { label: 'ci', operations: ['read', 'write'], expiresAt: undefined });
     const second = await book.createToken('root', { label: '', operations: [], expiresAt: test.clock.now() + 1000 });
@@ -136,7 +136,7 @@ describe('lasting tokens', () => {
     await expect(book.revokeToken('root', first.id)).rejects.toEqual(coded('not_found'));
   });
 
-  it('are removed with the next one when they have expired', async () => {
+  it('are deleted after expiry when the next one is created', async () => {
     const { book } = test.accounts;
     const make = () => book.createToken('root', { label: '', operations: [], expiresAt: test.clock.now() + 1000 });
     await make();

@@ -8,7 +8,7 @@ function withLimits(countMax: number, byAddressCountMax: number) {
 }
 
 describe('AnonymousRequests', () => {
-  it("evicts an address's own oldest request beyond the limit of one address", () => {
+  it("evicts an address's oldest request at the per-address limit", () => {
     const { enter, evicted } = withLimits(10, 2);
     enter('other', '192.0.2.2');
     for (const name of ['a', 'b', 'c', 'd']) enter(name, '192.0.2.1');
@@ -23,7 +23,7 @@ describe('AnonymousRequests', () => {
     expect(evicted).toEqual(['a']);
   });
 
-  it('evicts from the busiest address beyond the limit of all', () => {
+  it('evicts from the busiest address at the total limit', () => {
     const { enter, evicted } = withLimits(3, 3);
     enter('oldest', '192.0.2.1');
     enter('a', '192.0.2.2');
@@ -32,7 +32,7 @@ describe('AnonymousRequests', () => {
     expect(evicted).toEqual(['a']);
   });
 
-  it('has room again after a request has left, however often it leaves', () => {
+  it("frees a request's slot exactly once", () => {
     const { enter, evicted } = withLimits(2, 2);
     const leave = enter('a', '192.0.2.1');
     enter('b', '192.0.2.1');

@@ -25,10 +25,10 @@ const caller = (authorization: string | undefined, certificateName?: string): Ca
   address: '192.0.2.1',
   certificateName,
 });
-const who = async (node: TestAccounts, authorization: string | undefined, certificateName?: string) =>
+const nameOf = async (node: TestAccounts, authorization: string | undefined, certificateName?: string) =>
   (await node.accounts.authenticator.authenticate(caller(authorization, certificateName))).name;
 const outcome = (node: TestAccounts, authorization: string) =>
-  who(node, authorization).catch((error: { code: string }) => error.code);
+  nameOf(node, authorization).catch((error: { code: string }) => error.code);
 
 async function lasting(
   name: string,
@@ -42,12 +42,12 @@ async function lasting(
 }
 
 describe('authenticate', () => {
-  it('knows passwords, access tokens, lasting tokens and certificates', async () => {
+  it('accepts passwords, access tokens, long-lived tokens and certificates', async () => {
     const { accessToken } = await test.signIn.login('ann', password, '');
-    expect(await who(test, basic('ann'))).toBe('ann');
-    expect(await who(test, `Bearer ${accessToken}`)).toBe('ann');
-    expect(await who(test, (await lasting('ann', ['read'])).text)).toBe('ann');
-    expect(await who(test, undefined, 'ann')).toBe('ann');
+    expect(await nameOf(test, basic('ann'))).toBe('ann');
+    expect(await nameOf(test, `Bearer ${accessToken}`)).toBe('ann');
+    expect(await nameOf(test, (await lasting('ann', ['read'])).text)).toBe('ann');
+    expect(await nameOf(test, undefined, 'ann')).toBe('ann');
   });
 
   it.each([
@@ -59,27 +59,27 @@ describe('authenticate', () => {
     expect(await outcome(test, authorization)).toBe('unauthenticated');
   });
 
-  it('refuses certificates of no account, and who presents nothing', async () => {
-    await expect(who(test, undefined, 'bob')).rejects.toMatchObject({ code: 'unauthenticated' });
-    await expect(who(test, undefined)).rejects.toMatchObject({ code: 'unauthenticated' });
+  it('rejects a certificate without an account, and missing credentials', async () => {
+    await expect(nameOf(test, undefined, 'bob')).rejects.toMatchObject({ code: 'unauthenticated' });
+    await expect(nameOf(test, undefined)).rejects.toMatchObject({ code: 'unauthenticated' });
   });
 
   it('does not fall back to a certificate when other credentials are wrong', async () => {
-    await expect(who(test, basic('root', 'wrong horse'), 'ann')).rejects.toMatchObject({ code: 'unauthenticated' });
+    await expect(nameOf(test, basic('root', 'wrong horse'), 'ann')).rejects.toMatchObject({ code: 'unauthenticated' });
   });
 
-  it('answers at once from the second time on', async () => {
-    await who(test, basic('ann'));
+  it('returns synchronously from the cache', async () => {
+    await nameOf(test, basic('ann'));
     expect(test.accounts.authenticator.authenticate(caller(basic('ann')))).not.toBeInstanceOf(Promise);
   });
 
-  it('hashes a password once for all who ask at the same time', async () => {
+  it('hashes a password once for concurrent requests', async () => {
     const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
-    const asked = Array.from({ length: 3 * most }, () => who(test, basic('ann')));
-    expect(new Set(await Promise.all(asked))).toEqual(new Set(['ann']));
+    const requested = Array.from({ length: 3 * most }, () => nameOf(test, basic('ann')));
+    expect(new Set(await Promise.all(requested))).toEqual(new Set(['ann']));
   });
 
-  it('remembers a bounded number, the latest', async () => {
+  it('caches a bounded number of credentials, evicting the oldest', async () => {
     const { authenticator } = test.accounts;
     const { text } = await lasting('ann', ['read']);
     // The same credentials, presented differently.
@@ -96,13 +96,13 @@ describe('authenticate', () => {
     expect(authenticator.authenticate(presented(1))).toBeInstanceOf(Promise);
   });
 
-  it('cuts a token down to its scope, and to what its account may still do', async () => {
+  it("limits a token to its scope and its account's current permissions", async () => {
     const { text } = await lasting('ann', ['read', 'admin']);
     const { operations } = await test.accounts.authenticator.authenticate(caller(text));
     expect([...operations]).toEqual(['read']);
   });
 
-  it('ends tokens with their time', async () => {
+  it('rejects expired tokens', async () => {
     const { text } = await lasting('ann', ['read'], test.clock.now() + 10_000);
     expect(await outcome(test, text)).toBe('ann');
     test.clock.pass(10_000);
@@ -110,7 +110,7 @@ describe('authenticate', () => {
   });
 });
 
-describe('what is taken away is gone at once', () => {
+describe('revocation takes effect immediately', () => {
   const cases: { name: string; authorization: () => Promise<string>; take: (credentials: string) => Promise<void> }[] =
     [
       {
@@ -132,12 +132,12 @@ describe('what is taken away is gone at once', () => {
         take: async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('new password')),
       },
       {
-        name: 'a token whose key was exchanged',
+        name: 'a token whose key was rotated',
         authorization: async () => (await lasting('ann', ['read'])).text,
         take: () => test.accounts.rotateKey(0),
       },
       {
-        name: 'a login whose key was taken away',
+        name: 'a login whose key was deleted',
         authorization: async () => `Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`,
         take: async (credentials) => {
           await test.kv.txn({ success: [{ kind: 'delete', range: { start: signingKeyKey } }] });
@@ -150,7 +150,7 @@ describe('what is taken away is gone at once', () => {
         take: () => test.accounts.book.remove('ann'),
       },
       {
-        name: 'a token of a removed account that was made again',
+        name: 'a token of a removed and recreated account',
         authorization: async () => (await lasting('ann', ['read'])).text,
         take: async () => {
           await test.accounts.book.remove('ann');
@@ -165,11 +165,11 @@ describe('what is taken away is gone at once', () => {
     expect(await outcome(other, credentials)).toBe('ann');
     await take(credentials);
     expect(await outcome(test, credentials)).toBe('unauthenticated');
-    // Another node hears of it.
+    // Another node sees the change too.
     await expect.poll(() => outcome(other, credentials)).toBe('unauthenticated');
   });
 
-  it('so are rights that a role no longer gives, and there are those that it gives now', async () => {
+  it('for role changes, which also grant new permissions', async () => {
     const texts = [
       (await lasting('ann', ['read', 'write'])).text,
       `Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`,
@@ -188,12 +188,12 @@ describe('what is taken away is gone at once', () => {
     expect(await all(test)).toEqual(['read,write', ...Array(2).fill('read,write,delete')]);
   });
 
-  it('also when it was being looked up', async () => {
+  it('even during a concurrent lookup', async () => {
     const credentials = basic('ann');
     for (let i = 0; i < 20; i++) {
-      const asked = outcome(test, credentials);
+      const requested = outcome(test, credentials);
       const next = `password ${i}`;
-      await Promise.all([asked, test.accounts.book.setPassword('ann', await test.accounts.hasher.hash(next))]);
+      await Promise.all([requested, test.accounts.book.setPassword('ann', await test.accounts.hasher.hash(next))]);
       expect(await outcome(test, credentials)).toBe('unauthenticated');
       test.clock.pass(limits.failedLoginByNameMilliseconds);
       await test.accounts.book.setPassword('ann', await test.accounts.hasher.hash(password));
@@ -202,7 +202,7 @@ describe('what is taken away is gone at once', () => {
 });
 
 describe('without accounts', () => {
-  it('the gate is open until the first is made, here or elsewhere', async () => {
+  it('everything is allowed until the first account is created on any node', async () => {
     const shared = { kv: await memoryKv(), clock: new HeldClock() };
     const [here, there] = [await testAccounts(shared), await testAccounts(shared)];
     expect(await here.accounts.authorizer.admit(caller('nonsense'), 'admin')).toMatchObject({ name: '' });

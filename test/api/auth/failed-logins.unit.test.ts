@@ -20,7 +20,7 @@ function setUp() {
 const overloaded = 'overloaded';
 
 describe('FailedLogins', () => {
-  it('closes a name to everybody after so many failures, and opens it again with time', async () => {
+  it('blocks a name after too many failures, and unblocks it over time', async () => {
     const { clock, attempt } = setUp();
     for (let i = 0; i < byName; i++) expect(await attempt('ann', `10.0.${i}.1`)).not.toBe(overloaded);
     expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
@@ -37,7 +37,7 @@ describe('FailedLogins', () => {
   it.each([
     { name: 'an IPv4 address', addresses: ['192.0.2.1', '::ffff:192.0.2.1'], other: '192.0.2.2' },
     { name: 'a /64 of IPv6', addresses: ['2001:db8::1', '2001:db8::ffff:2'], other: '2001:db8:0:1::1' },
-  ])('closes $name after so many failures', async ({ addresses, other }) => {
+  ])('blocks $name after too many failures', async ({ addresses, other }) => {
     const { attempt } = setUp();
     for (let i = 0; i < byAddress; i++) expect(await attempt(`u${i}`, addresses[i % 2]!)).not.toBe(overloaded);
     expect(await attempt('ann', addresses[0]!)).toBe(overloaded);
@@ -45,33 +45,33 @@ describe('FailedLogins', () => {
     expect(await attempt('ann', other)).not.toBe(overloaded);
   });
 
-  it('does not count what succeeds', async () => {
+  it('does not count successful logins', async () => {
     const { attempt } = setUp();
     for (let i = 0; i < 10 * byAddress; i++)
       expect(await attempt('ann', '192.0.2.1', 'succeeded')).not.toBe(overloaded);
   });
 
-  it('keeps nobody from an account to whose address it is familiar', async () => {
+  it('does not block an address that has logged in to the account before', async () => {
     const { attempt } = setUp();
     await attempt('ann', '192.0.2.1', 'succeeded');
     for (let i = 0; i < 2 * byName; i++) await attempt('ann', `10.0.${i}.1`);
     expect(await attempt('ann', '10.1.0.1')).toBe(overloaded);
-    // At home there are as many tries as an address has.
+    // Only the per-address limit applies to a familiar address.
     for (let i = 0; i < byAddress; i++) expect(await attempt('ann', '192.0.2.1')).not.toBe(overloaded);
     expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
     expect(await attempt('bob', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('does not count what came to nothing', async () => {
+  it('does not count undecided checks', async () => {
     const { attempt } = setUp();
     for (let i = 0; i < 10 * byAddress; i++)
       expect(await attempt('ann', '192.0.2.1', 'undecided')).not.toBe(overloaded);
-    // Nor is the address familiar with the account now.
+    // Nor does the address become familiar.
     for (let i = 0; i < byName; i++) await attempt('ann', `10.0.${i}.1`);
     expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('counts names that no account can have as one, and keeps none of them', async () => {
+  it('counts all invalid names as one, without storing them', async () => {
     const { attempt } = setUp();
     const name = (i: number) => `${'A'.repeat(limits.credentialCharactersMax)}${i}`;
     for (let i = 0; i < byName; i++) expect(await attempt(name(i), `10.0.${i}.1`)).not.toBe(overloaded);
@@ -96,13 +96,13 @@ describe('FailedLogins', () => {
     },
   );
 
-  it('refuses logins beyond those that may wait', async () => {
+  it('rejects logins when the wait queue is full', async () => {
     const { failures, attempt } = setUp();
     for (let i = 0; i < byName + limits.loginsWaitingCountMax; i++) void failures.attempt('ann', '192.0.2.1');
     expect(await attempt('ann', '192.0.2.1')).toBe(overloaded);
   });
 
-  it('remembers a bounded number, and the latest', async () => {
+  it('tracks a bounded number of buckets, evicting the oldest', async () => {
     const { attempt } = setUp();
     for (let i = 0; i < limits.failedLoginsRememberedCountMax; i++) await attempt(`u${i}`, `10.${i >> 8}.${i & 255}.1`);
     for (let i = 0; i < byName; i++) await attempt('ann', `11.0.${i}.1`);

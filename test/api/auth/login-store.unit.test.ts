@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { LoginBook } from '../../../src/api/auth/login-store.js';
+import { LoginStore } from '../../../src/api/auth/login-store.js';
 import { systemRandom } from '../../../src/base/random.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { testAccounts } from '../../support/accounts.js';
 
-it('two who come with one token, and read the login before either has changed it, end it', async () => {
+it('concurrent use of one refresh token revokes the login', async () => {
   const { accounts, kv, clock, add } = await testAccounts();
   await add('root', 'admin');
   let reading = 0;
@@ -23,7 +23,7 @@ it('two who come with one token, and read the login before either has changed it
     },
   };
   const changed: string[] = [];
-  const book = new LoginBook({ kv: slow, clock, random: systemRandom, onChange: (name) => changed.push(name) });
+  const book = new LoginStore({ kv: slow, clock, random: systemRandom, onChange: (name) => changed.push(name) });
   const { id } = await accounts.logins.begin((await accounts.book.get('root'))!);
   const both = await Promise.allSettled([book.advance('root', id, 0), book.advance('root', id, 0)]);
   expect(both.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
@@ -32,7 +32,7 @@ it('two who come with one token, and read the login before either has changed it
   await accounts.close();
 });
 
-it('a login begins only with the account as it was read', async () => {
+it('a login fails if the account has changed since it was read', async () => {
   const { accounts, add } = await testAccounts();
   await add('root', 'admin');
   const account = (await accounts.book.get('root'))!;

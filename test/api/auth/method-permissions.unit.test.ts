@@ -6,7 +6,7 @@ import { rpcServices } from '../../../src/api/rpc/rpc-services.js';
 import { testAccounts } from '../../support/accounts.js';
 import { testParts } from '../rpc/rpc-server.js';
 
-it('every method says what it needs, and nothing more is public than has to be', async () => {
+it('every method has a required permission, and only the expected ones are public', async () => {
   const { accounts, signIn } = await testAccounts();
   const router = createConnectRouter();
   rpcRoutes(rpcServices(testParts({ accounts: { accounts, signIn } }).deps))(router);
@@ -25,6 +25,6 @@ it('every method says what it needs, and nothing more is public than has to be',
   await accounts.close();
 });
 
-it('a method without an entry is a defect', () => {
+it('a method without an entry fails an assertion', () => {
   expect(() => permissionOfMethod('cairn.v1.BlobService/None')).toThrow();
 });

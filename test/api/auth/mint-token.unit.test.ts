@@ -1,4 +1,4 @@
-// What a token may do to other tokens, and which tokens end with the login or token that created them.
+// Which tokens a token may manage, and which are revoked with the login or token that created them.
 
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -31,10 +31,10 @@ function as(authorization: string) {
       interceptors: [
         (next) => async (request) => {
           try {
-            const need = permissionOfMethod(`${AccountService.typeName}/${request.method.name}`);
+            const permission = permissionOfMethod(`${AccountService.typeName}/${request.method.name}`);
             request.contextValues
               .set(callerKey, caller)
-              .set(principalKey, await test.accounts.authorizer.admit(caller, need));
+              .set(principalKey, await test.accounts.authorizer.admit(caller, permission));
             return await next(request);
           } catch (error) {
             throw new ConnectError(errorCode(error), Code.Unknown);
@@ -53,8 +53,8 @@ const outcomeOf = (call: Promise<unknown>) =>
   );
 const isValid = async ({ bearer }: { bearer: string }) => (await outcomeOf(as(bearer).getUser({}))) === 'ok';
 
-async function create(by: string, wish: Parameters<ReturnType<typeof as>['createToken']>[0] = {}) {
-  const { accessToken, token } = await as(by).createToken(wish);
+async function create(by: string, request: Parameters<ReturnType<typeof as>['createToken']>[0] = {}) {
+  const { accessToken, token } = await as(by).createToken(request);
   return { bearer: `Bearer ${accessToken}`, id: token!.id, expiresAt: token!.expiresAtMs };
 }
 
@@ -127,7 +127,7 @@ describe('the descendants of a token', () => {
     expect(await test.kv.count(prefixRange(childrenPrefix()))).toBe(0);
   });
 
-  it('cannot be created once it has ended', async () => {
+  it('cannot be created once it is revoked', async () => {
     const parent = { name: 'ann', kind: 'login', id: 'gone' } as const;
     expect(await test.kv.get(loginKey('ann', 'gone'))).toBeUndefined();
     const made = test.accounts.book.createToken('ann', { label: '', operations: [], expiresAt: undefined, parent });
@@ -170,7 +170,7 @@ describe.each([
     const login = await logIn();
     test.clock.pass(limits.freshLoginSeconds * 1000);
     const early = await create(await login.bearer());
-    // A login that is created with a login is no fresher.
+    // A login created with another login is no fresher than that one.
     const second = await create(await login.bearer(), { label: 'browser', expiresIn: 600n });
     test.clock.pass(1);
     const bearer = await login.bearer();
@@ -184,16 +184,16 @@ describe.each([
 
 it("sets an admin's own password by a token only with the old one", async () => {
   const client = as((await create(basic('root'), { expiresIn: 60n })).bearer);
-  const wish = { password: 'another horse' };
-  expect(await outcomeOf(client.setPassword(wish))).toBe('unauthenticated');
-  expect(await outcomeOf(client.setPassword({ ...wish, username: 'root', oldPassword: 'wrong horse' }))).toBe(
+  const request = { password: 'another horse' };
+  expect(await outcomeOf(client.setPassword(request))).toBe('unauthenticated');
+  expect(await outcomeOf(client.setPassword({ ...request, username: 'root', oldPassword: 'wrong horse' }))).toBe(
     'unauthenticated',
   );
-  expect(await outcomeOf(client.setPassword({ ...wish, username: 'ann' }))).toBe('ok');
-  expect(await outcomeOf(client.setPassword({ ...wish, oldPassword: password }))).toBe('ok');
+  expect(await outcomeOf(client.setPassword({ ...request, username: 'ann' }))).toBe('ok');
+  expect(await outcomeOf(client.setPassword({ ...request, oldPassword: password }))).toBe('ok');
 });
 
-it('lets in all of many concurrent logins with the right password', async () => {
+it('accepts many concurrent logins with the right password', async () => {
   const logins = Array.from({ length: limits.failedLoginsByNameCountMax + 4 }, () =>
     outcomeOf(as('').login({ username: 'ann', password })),
   );

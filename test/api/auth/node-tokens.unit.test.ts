@@ -29,15 +29,15 @@ beforeEach(() => {
   });
 });
 
-describe('tokens of nodes', () => {
-  it('are verified once, and say which node it is', async () => {
+describe('node tokens', () => {
+  it('are verified once, and identify the node', async () => {
     const text = await token.text();
     expect(await authorizer.admit(text)).toMatchObject({ name: 'node-2', roles: ['node'] });
     expect(authorizer.admit(text)).toMatchObject({ name: 'node-2' });
     expect(verified).toBe(1);
   });
 
-  it('are renewed before they end', async () => {
+  it('are renewed before they expire', async () => {
     const first = await token.text();
     await authorizer.admit(first);
     clock.pass(limits.nodeTokenSeconds * 500 - 1);
@@ -50,7 +50,7 @@ describe('tokens of nodes', () => {
     await authorizer.admit(second);
   });
 
-  it('end when the key is exchanged, and are then signed anew', async () => {
+  it('become invalid on key rotation, and are signed again', async () => {
     const first = await token.text();
     await authorizer.admit(first);
     keyTurn++;
@@ -67,7 +67,7 @@ describe('tokens of nodes', () => {
     expect(await tried.text()).toBe('good');
   });
 
-  it('cannot be left out', () => {
+  it('are required', () => {
     expect(() => authorizer.admit(null)).toThrowError(expect.objectContaining(refused));
   });
 });

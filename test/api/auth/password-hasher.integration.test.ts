@@ -7,7 +7,7 @@ import { cheapCost } from '../../support/cheap-passwords.js';
 const hasher = new PasswordHasher({ random: systemRandom, cost: cheapCost });
 
 describe('PasswordHasher', () => {
-  it('knows a password again, and no other', async () => {
+  it('verifies the right password, and no other', async () => {
     const hash = await hasher.hash('correct horse');
     expect(hash).toMatch(/^\$scrypt\$ln=4,r=8,p=1\$[\w+/]{22}\$[\w+/]{43}$/);
     expect(await hasher.verify('correct horse', hash)).toBe(true);
@@ -16,7 +16,7 @@ describe('PasswordHasher', () => {
     }
   });
 
-  it('salts: one password has many hashes', async () => {
+  it('salts each hash', async () => {
     expect(await hasher.hash('same')).not.toBe(await hasher.hash('same'));
   });
 
@@ -27,16 +27,16 @@ describe('PasswordHasher', () => {
     expect(await hasher.verify('password', hash)).toBe(true);
   });
 
-  it('knows passwords that were hashed at another cost', async () => {
+  it('verifies hashes made with another cost', async () => {
     const dearer = new PasswordHasher({ random: systemRandom, cost: { logN: 5, r: 4, p: 2 } });
     expect(await hasher.verify('moved', await dearer.hash('moved'))).toBe(true);
   });
 
-  it('takes letters in any composition', async () => {
+  it('normalizes Unicode', async () => {
     expect(await hasher.verify('cafe\u0301', await hasher.hash('caf\u00e9'))).toBe(true);
   });
 
-  it('says no for nobody, by the same work', async () => {
+  it('does the same work for an unknown account, and returns false', async () => {
     expect(await hasher.verify('anything', undefined)).toBe(false);
   });
 
@@ -44,7 +44,7 @@ describe('PasswordHasher', () => {
     await expect(hasher.verify('x', hash)).rejects.toMatchObject({ code: 'corrupt' });
   });
 
-  it('runs few at once, lets few wait, refuses the rest', async () => {
+  it('limits concurrency and queue length, and rejects the rest', async () => {
     const most = limits.passwordHashesConcurrencyMax + limits.passwordHashesWaitingCountMax;
     const outcomes = await Promise.allSettled(Array.from({ length: most + 5 }, () => hasher.hash('crowd')));
     const refused = outcomes.filter((outcome) => outcome.status === 'rejected');
@@ -52,7 +52,7 @@ describe('PasswordHasher', () => {
     expect(await hasher.verify('later', await hasher.hash('later'))).toBe(true);
   });
 
-  it('is costly where it counts', () => {
+  it('has a high default cost', () => {
     expect(128 * passwordCost.r * 2 ** passwordCost.logN).toBe(32 * 1024 * 1024);
   });
 });

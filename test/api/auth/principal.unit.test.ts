@@ -9,12 +9,12 @@ import {
   type Role,
 } from '../../../src/api/auth/principal.js';
 
-const needs: Permission[] = ['public', 'account', 'read', 'write', 'delete', 'admin', 'node'];
+const permissions: Permission[] = ['public', 'account', 'read', 'write', 'delete', 'admin', 'node'];
 
 const may = (principal: Principal) =>
-  needs.filter((need) => {
+  permissions.filter((permission) => {
     try {
-      authorize(principal, need);
+      authorize(principal, permission);
       return true;
     } catch (error) {
       expect(error).toMatchObject({ code: 'permission_denied' });
@@ -37,8 +37,8 @@ describe('authorize', () => {
     expect(may({ name: 'ann', roles, operations: new Set(operationsOf(roles)), session: undefined })).toEqual(want);
   });
 
-  it('everybody may everything, nobody nothing', () => {
-    expect(may(everybody)).toEqual(needs);
+  it('the unrestricted principal has every permission, and the anonymous one no operation', () => {
+    expect(may(everybody)).toEqual(permissions);
     expect(may(nobody)).toEqual(['public', 'account']);
   });
 });

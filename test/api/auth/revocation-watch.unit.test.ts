@@ -1,4 +1,4 @@
-// Calls in flight end within a minute after their credentials, also on a server that did not revoke them.
+// In-flight calls end within a minute of a revocation, even on a server that did not perform it.
 
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
@@ -39,12 +39,12 @@ async function endsInAMinute(
 async function admitAll(): Promise<Record<string, Principal>> {
   const admit = (authorization: string | undefined, certificateName?: string) =>
     other.accounts.authorizer.admit({ authorization, address: '', certificateName }, 'write');
-  const wish = { name: 'ann', label: '', operations: [], seconds: 7200 };
+  const request = { name: 'ann', label: '', operations: [], seconds: 7200 };
   return {
     password: await admit(basic('ann')),
     certificate: await admit(undefined, 'ann'),
     login: await admit(`Bearer ${(await test.signIn.login('ann', password, '')).accessToken}`),
-    token: await admit(`Bearer ${(await mintToken(test.accounts, test.clock, everybody, wish)).text}`),
+    token: await admit(`Bearer ${(await mintToken(test.accounts, test.clock, everybody, request)).text}`),
   };
 }
 
@@ -61,8 +61,8 @@ it.each<[string, (admitted: Record<string, Principal>) => unknown, string[]]>([
     async () => test.accounts.book.setPassword('ann', await test.accounts.hasher.hash('another horse')),
     ['password', 'login'],
   ],
-  ['a role that keeps the right', () => test.accounts.book.setRoles('ann', ['admin']), []],
-  ['a role without the right', () => test.accounts.book.setRoles('ann', ['reader']), all],
+  ['a role change that keeps the permission', () => test.accounts.book.setRoles('ann', ['admin']), []],
+  ['a role change that loses the permission', () => test.accounts.book.setRoles('ann', ['reader']), all],
   [
     'another account of the same name',
     async () => {
@@ -84,7 +84,7 @@ it('ends a call that began before the first account', async () => {
   expect(await endsInAMinute(everybody)).toBe(true);
 });
 
-it('ends calls while the metadata is out of reach, but not for one failure', async () => {
+it('ends calls while the metadata is unreachable, but tolerates one failure', async () => {
   const failure = new CairnError('unavailable', 'no leader');
   expect(await endsInAMinute(everybody, () => new Promise(() => {}))).toBe(true);
   expect(await endsInAMinute(everybody, () => Promise.reject(failure))).toBe(true);

@@ -21,7 +21,7 @@ const admit = async (token: string) => (await test.accounts.authorizer.admit(bea
 const refused = { code: 'unauthenticated' };
 
 describe('a login', () => {
-  it('hands out an access token that is good for a while', async () => {
+  it('issues an access token that expires', async () => {
     const { accessToken, expiresIn } = await test.signIn.login('root', password, '');
     expect(expiresIn).toBe(limits.accessTokenSeconds);
     expect(await admit(accessToken)).toBe('root');
@@ -34,19 +34,19 @@ describe('a login', () => {
   it.each([
     ['root', 'wrong horse'],
     ['root', ''],
-    ['nobody', password],
+    ['unknown', password],
     ['ROOT', password],
     ['auth/key', password],
     ['', ''],
     ['root', 'x'.repeat(limits.passwordCharactersMax + 1)],
-  ])('is refused in the same words: %j', async (name, secret) => {
+  ])('is rejected with the same message: %j', async (name, secret) => {
     const error: Error = await test.signIn.login(name, secret, '192.0.2.1').catch((reason) => reason);
     expect(error).toMatchObject(refused);
-    expect(error.message).toBe('wrong name or password');
+    expect(error.message).toBe('wrong user name or password');
   });
 
-  it('is held up after too many failures, whether the account is there or not', async () => {
-    for (const name of ['root', 'nobody']) {
+  it('is rate limited after too many failures, whether or not the account exists', async () => {
+    for (const name of ['root', 'unknown']) {
       const codes: string[] = [];
       for (let i = 0; i <= limits.failedLoginsByNameCountMax; i++) {
         codes.push(await test.signIn.login(name, 'guess', `10.0.0.${i}`).catch(({ code }) => code));
@@ -58,7 +58,7 @@ describe('a login', () => {
     await test.signIn.login('root', password, '10.9.9.9');
   });
 
-  it('is not held against anybody when the server could not look', async () => {
+  it('is not counted as a failure if the server could not check it', async () => {
     const checkPassword = passwordCheck({
       book: { get: () => Promise.reject(new CairnError('unavailable', 'the metadata is away')) },
       hasher: test.accounts.hasher,
@@ -70,7 +70,7 @@ describe('a login', () => {
     await test.signIn.login('root', password, '192.0.2.1');
   });
 
-  it('is one of so many: the oldest ends', async () => {
+  it('revokes the oldest login at the limit', async () => {
     const first = await test.signIn.login('root', password, '');
     for (let i = 1; i < limits.loginsPerAccountCountMax; i++) {
       test.clock.pass(1);
@@ -85,7 +85,7 @@ describe('a login', () => {
 });
 
 describe('a refresh token', () => {
-  it('is taken for the next, which goes on', async () => {
+  it('is exchanged for the next one, repeatedly', async () => {
     let { refreshToken } = await test.signIn.login('root', password, '');
     for (let i = 0; i < 5; i++) {
       test.clock.pass((limits.refreshTokenSeconds - 1) * 1000);
@@ -95,7 +95,7 @@ describe('a refresh token', () => {
     }
   });
 
-  it('that was used before ends the whole login, and no other', async () => {
+  it('revokes its login, and no other, when reused', async () => {
     const login = await test.signIn.login('root', password, '');
     const other = await test.signIn.login('root', password, '');
     const next = await test.signIn.refresh(login.refreshToken);
@@ -105,7 +105,7 @@ describe('a refresh token', () => {
     expect(await admit(other.accessToken)).toBe('root');
   });
 
-  it('that comes twice at once ends the login', async () => {
+  it('revokes its login when used twice concurrently', async () => {
     const { refreshToken } = await test.signIn.login('root', password, '');
     const both = await Promise.allSettled([test.signIn.refresh(refreshToken), test.signIn.refresh(refreshToken)]);
     const good = both.filter((each) => each.status === 'fulfilled');
@@ -113,13 +113,13 @@ describe('a refresh token', () => {
     await expect(test.signIn.refresh(good[0]!.value.refreshToken)).rejects.toMatchObject(refused);
   });
 
-  it('dies unused', async () => {
+  it('expires if unused', async () => {
     const { refreshToken } = await test.signIn.login('root', password, '');
     test.clock.pass(limits.refreshTokenSeconds * 1000);
     await expect(test.signIn.refresh(refreshToken)).rejects.toMatchObject(refused);
   });
 
-  it('is no access token, nor the other way round', async () => {
+  it('is not interchangeable with an access token', async () => {
     const { accessToken, refreshToken } = await test.signIn.login('root', password, '');
     await expect(admit(refreshToken)).rejects.toMatchObject(refused);
     await expect(test.signIn.refresh(accessToken)).rejects.toMatchObject(refused);
@@ -136,7 +136,7 @@ describe('a logout', () => {
     await test.signIn.logout(refreshToken);
   });
 
-  it('ends the login that a call came by, but no password', async () => {
+  it("revokes the caller's login, and fails for password authentication", async () => {
     const { accessToken } = await test.signIn.login('root', password, '');
     await test.signIn.logoutOf(await test.accounts.authorizer.admit(bearer(accessToken), 'account'));
     await expect(admit(accessToken)).rejects.toMatchObject(refused);
@@ -148,7 +148,7 @@ describe('a logout', () => {
 describe('a registration', () => {
   const ann = { name: 'ann', password, email: 'ann@example.com', address: '192.0.2.1' };
 
-  it('makes an account of the role there is for it', async () => {
+  it('creates an account with the configured role', async () => {
     const { accessToken, account } = await test.signIn.register(ann);
     expect(account).toMatchObject({ name: 'ann', email: 'ann@example.com', roles: ['reader'] });
     expect(await admit(accessToken)).toBe('ann');
@@ -163,7 +163,7 @@ describe('a registration', () => {
     await expect(test.signIn.register(registration)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
-  it('is held up when one address makes many', async () => {
+  it('is rate limited per address', async () => {
     const codes: unknown[] = [];
     for (let i = 0; i <= limits.failedLoginsByAddressCountMax; i++) {
       codes.push(await test.signIn.register({ ...ann, name: `u${i}` }).catch(({ code }) => code));
@@ -171,7 +171,7 @@ describe('a registration', () => {
     expect(codes.filter((code) => code === 'overloaded')).toHaveLength(1);
   });
 
-  it('is refused where it is not allowed, and where there is no admin yet', async () => {
+  it('is rejected if it is disabled or no admin exists yet', async () => {
     const closed = await testAccounts();
     await closed.add('root', 'admin');
     const empty = await testAccounts({ registrationRole: 'reader' });

@@ -20,15 +20,15 @@ describe('SignedTokens', () => {
     claims,
     { ...claims, kind: 'access', turn: 0 },
     { ...claims, kind: 'token', turn: 0, expiresAt: undefined },
-  ])('reads the $kind that it signed', async (each) => {
+  ])('verifies the $kind that it signed', async (each) => {
     expect(await signed.verify(await signed.sign(each), [each.kind])).toEqual(each);
   });
 
-  it('takes no kind for another', async () => {
+  it('rejects a token of another kind', async () => {
     await expect(signed.verify(await signed.sign(claims), ['access', 'token'])).rejects.toMatchObject(refused);
   });
 
-  it('ends with its time', async () => {
+  it('rejects an expired token', async () => {
     const text = await signed.sign(claims);
     const later = new HeldClock();
     const then = new SignedTokens({ keys: keys(key), clock: later });
@@ -38,7 +38,7 @@ describe('SignedTokens', () => {
     await expect(then.verify(text, ['refresh'])).rejects.toMatchObject(refused);
   });
 
-  it('are good by an earlier key as long as that is, and no longer', async () => {
+  it('accepts an earlier key until it expires', async () => {
     const later = new HeldClock();
     const lasting = { ...claims, expiresAt: undefined };
     const texts = [await signed.sign(claims), await signed.sign(lasting)] as const;
@@ -56,31 +56,31 @@ describe('SignedTokens', () => {
   it.each<{ name: string; text: () => Promise<string> | string }>([
     { name: 'nothing', text: () => '' },
     { name: 'no token', text: () => 'a.b.c' },
-    { name: 'a key of others', text: () => made('HS256', new Uint8Array(32).fill(8), body) },
+    { name: 'a foreign key', text: () => made('HS256', new Uint8Array(32).fill(8), body) },
     { name: 'another issuer', text: () => made('HS256', key, body, 'others') },
     { name: 'no id', text: () => made('HS256', key, { kind: 'access' }) },
-    { name: 'a turn that is no number', text: () => made('HS256', key, { ...body, turn: 'one' }) },
+    { name: 'a non-numeric turn', text: () => made('HS256', key, { ...body, turn: 'one' }) },
     { name: 'no kind', text: () => made('HS256', key, { sid: 'abc' }) },
     {
-      name: 'none for an algorithm',
+      name: 'the algorithm none',
       text: () => {
         const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
         return `${part({ alg: 'none' })}.${part({ ...body, iss: 'cairn', sub: 'ann' })}.`;
       },
     },
-    { name: 'too much', text: () => 'x'.repeat(limits.credentialCharactersMax + 1) },
+    { name: 'an oversized token', text: () => 'x'.repeat(limits.credentialCharactersMax + 1) },
   ])('refuses $name', async ({ text }) => {
     await expect(signed.verify(await text(), ['access'])).rejects.toMatchObject(refused);
   });
 
-  it('takes no other algorithm, even by its own key', async () => {
+  it('rejects other algorithms, even with the right key', async () => {
     const long = new Uint8Array(64).fill(7);
     const longSigned = new SignedTokens({ keys: keys(long), clock });
     await longSigned.verify(await made('HS256', long, body), ['access']);
     await expect(longSigned.verify(await made('HS512', long, body), ['access'])).rejects.toMatchObject(refused);
   });
 
-  it('refuses a changed letter anywhere', async () => {
+  it('rejects a change to any character', async () => {
     const text = await signed.sign({ ...claims, kind: 'access' });
     for (let at = 0; at < text.length - 1; at += 7) {
       const letter = text[at] === 'A' ? 'B' : 'A';

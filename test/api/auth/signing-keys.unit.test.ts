@@ -1,4 +1,4 @@
-// The signing key of two nodes over one metadata, exchanged by one of them.
+// Signing key rotation, on two nodes that share the metadata.
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { mintToken } from '../../../src/api/auth/mint-token.js';
@@ -22,20 +22,20 @@ afterEach(() => Promise.all([test, other].map(({ accounts }) => accounts.close()
 const hour = 3_600_000;
 
 async function lastingOf({ accounts, clock }: TestAccounts): Promise<string> {
-  const wish = { name: 'root', label: '', operations: [], seconds: 0 };
-  return (await mintToken(accounts, clock, everybody, wish)).text;
+  const request = { name: 'root', label: '', operations: [], seconds: 0 };
+  return (await mintToken(accounts, clock, everybody, request)).text;
 }
 
 const lasting = () => lastingOf(test);
 
-/** As an object of its own, whose methods can be exchanged. */
+/** Copies the store into a plain object, so that its methods can be replaced. */
 function wrapped(kv: KvStore): KvStore {
   return {
-    get: (...asked) => kv.get(...asked),
-    range: (...asked) => kv.range(...asked),
-    count: (...asked) => kv.count(...asked),
+    get: (...requested) => kv.get(...requested),
+    range: (...requested) => kv.range(...requested),
+    count: (...requested) => kv.count(...requested),
     txn: (txn) => kv.txn(txn),
-    watch: (...asked) => kv.watch(...asked),
+    watch: (...requested) => kv.watch(...requested),
     compact: (revision) => kv.compact(revision),
     status: () => kv.status(),
     close: () => kv.close(),
@@ -59,14 +59,14 @@ async function outcome(on: TestAccounts, token: string): Promise<string> {
 const count = (prefix: string) => test.kv.count(prefixRange(textKey(prefix)));
 
 describe('a new signing key', () => {
-  it('ends all logins and tokens, and leaves no record of them', async () => {
+  it('revokes all logins and tokens, and deletes their records', async () => {
     const token = await lasting();
     const { refreshToken } = await test.signIn.login('root', password, '');
     await test.accounts.rotateKey(0);
     expect(await outcome(test, token)).toBe('unauthenticated');
     expect(await other.signIn.refresh(refreshToken).catch(errorCode)).toBe('unauthenticated');
     expect([await count('auth/login/'), await count('auth/token/')]).toEqual([0, 0]);
-    // Everybody uses the new one.
+    // Both nodes use the new key.
     const next = await lasting();
     expect(await outcome(test, next)).toBe('root');
     await expect.poll(() => outcome(other, next)).toBe('root');
@@ -74,15 +74,15 @@ describe('a new signing key', () => {
     expect(await outcome(test, accessToken)).toBe('root');
   });
 
-  it('is used at once by who made it, before any change is heard of', async () => {
-    // Changes are told to nobody here.
+  it('is used immediately by the rotating node, without waiting for the watch', async () => {
+    // This watch never reports a change.
     const deaf = await testAccounts({ kv: { ...wrapped(test.kv), watch: silent }, clock: test.clock });
     const before = await lastingOf(deaf);
     expect(await outcome(deaf, before)).toBe('root');
     await deaf.accounts.rotateKey(hour / 1000);
     const after = await lastingOf(deaf);
     test.clock.pass(hour);
-    // The one was signed with the key that has ended by now, the other with the new one.
+    // The first token was signed with the key that has now expired, the second with the new one.
     expect(await outcome(deaf, before)).toBe('unauthenticated');
     expect(await outcome(deaf, after)).toBe('root');
     const third = await testAccounts({ kv: test.kv, clock: test.clock });
@@ -90,7 +90,7 @@ describe('a new signing key', () => {
     await Promise.all([deaf, third].map(({ accounts }) => accounts.close()));
   });
 
-  it('and what was revoked is known to who cannot hear of changes, since it believes nothing then', async () => {
+  it('and revocations take effect on a node whose watch is down, since it caches nothing', async () => {
     let cut = () => {};
     const isCut = new Promise<void>((resolve) => {
       cut = resolve;
@@ -103,20 +103,20 @@ describe('a new signing key', () => {
         yield next.value;
       }
     }
-    const lone = await testAccounts({ kv: { ...wrapped(test.kv), watch: cutOff }, clock: test.clock });
+    const disconnected = await testAccounts({ kv: { ...wrapped(test.kv), watch: cutOff }, clock: test.clock });
     const [kept, revoked] = [await lasting(), await lasting()];
-    for (const token of [kept, revoked]) await expect.poll(() => outcome(lone, token)).toBe('root');
+    for (const token of [kept, revoked]) await expect.poll(() => outcome(disconnected, token)).toBe('root');
     cut();
     await new Promise(setImmediate);
     const [token] = await test.accounts.book.tokens('root');
     await test.accounts.book.revokeToken('root', token!.id);
     await test.accounts.rotateKey(hour / 1000);
-    const outcomes = await Promise.all([kept, revoked, await lasting()].map((token) => outcome(lone, token)));
+    const outcomes = await Promise.all([kept, revoked, await lasting()].map((token) => outcome(disconnected, token)));
     expect(outcomes.sort()).toEqual(['root', 'root', 'unauthenticated']);
-    await lone.accounts.close();
+    await disconnected.accounts.close();
   });
 
-  it('leaves what was signed before good for a while, logins beyond it', async () => {
+  it('keeps earlier tokens valid during the overlap, and refreshed logins beyond it', async () => {
     const token = await lasting();
     const { refreshToken } = await test.signIn.login('root', password, '');
     await test.accounts.rotateKey(hour / 1000);
@@ -125,13 +125,13 @@ describe('a new signing key', () => {
     for (const on of [test, other]) expect(await outcome(on, token)).toBe('root');
     const { accessToken, refreshToken: next } = await test.signIn.refresh(refreshToken);
     test.clock.pass(1000);
-    // Also where it was remembered a moment ago.
+    // Even on a node that has just cached the token.
     for (const on of [test, other]) await expect.poll(() => outcome(on, token)).toBe('unauthenticated');
     expect(await outcome(test, accessToken)).toBe('root');
     await test.signIn.refresh(next);
   });
 
-  it('may come several times, and without an overlap ends them all', async () => {
+  it('can be rotated repeatedly, and without an overlap invalidates all earlier keys', async () => {
     const tokens: string[] = [];
     for (let i = 0; i < limits.signingKeysEarlierCountMax; i++) {
       tokens.push(await lasting());
