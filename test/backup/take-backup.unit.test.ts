@@ -204,7 +204,7 @@ it('reports what the server has lost, and backs up everything else', async () =>
   const { losses } = await backUp(original, repository, { adapt });
   expect(losses).toEqual([
     expect.stringContaining(`cannot read it: ${formatHash(damaged!)}`),
-    expect.stringContaining('"a" of the tree "docs@1" is not backed up as a whole'),
+    expect.stringContaining('"a" of the tree "docs@1" is only partly backed up'),
   ]);
   await original.plain.delete([damaged!]);
   expect(await restored(repository)).toEqual(await contentsOf(original.plain, original.kv));

@@ -31,7 +31,7 @@ export function passwordCheck({ book, hasher, failures }: PasswordCheckDeps): Ch
     }
     if (!good || !sane || account === undefined) {
       report('failed');
-      throw new CairnError('unauthenticated', 'wrong user name or password');
+      throw new CairnError('unauthenticated', 'wrong name or password');
     }
     report('succeeded');
     return account;

@@ -47,7 +47,7 @@ export class SignIn {
   async register({ name, password, email, address }: Registration): Promise<IssuedTokens & { account: Account }> {
     const { accounts, registrationRole } = this.#deps;
     if (registrationRole === undefined || !accounts.exist()) {
-      throw new CairnError('failed_precondition', 'registration is disabled on this server');
+      throw new CairnError('failed_precondition', 'this server does not accept registrations');
     }
     refuseWeak(password);
     const report = await accounts.failures.attempt(name, address);

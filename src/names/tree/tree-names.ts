@@ -216,7 +216,7 @@ export class TreeNames {
     };
   }
 
-  /** Returns false, and changes nothing, if the name has changed since it was read. `trees` are those of removed versions. */
+  /** Returns false if the name has changed since it was read. `trees` are those of the removed versions. */
   async #commit(
     name: string,
     read: KeyValue | undefined,

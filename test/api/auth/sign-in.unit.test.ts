@@ -42,7 +42,7 @@ describe('a login', () => {
   ])('is rejected with the same message: %j', async (name, secret) => {
     const error: Error = await test.signIn.login(name, secret, '192.0.2.1').catch((reason) => reason);
     expect(error).toMatchObject(refused);
-    expect(error.message).toBe('wrong user name or password');
+    expect(error.message).toBe('wrong name or password');
   });
 
   it('is rate limited after too many failures, whether or not the account exists', async () => {
