@@ -12,9 +12,8 @@ import { nodeFileSystem } from '../lib/log/node-file-system.js';
 import type { SharedChange, SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
-import type { BudgetShares, SharedNumbers } from './compose/share-with-worker.js';
+import type { WorkerCopies } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
-import type { WorkerCopies } from './compose/worker-replication.js';
 import { createLogger } from './config/logger.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainPorts } from './drain.js';
@@ -24,6 +23,7 @@ import { Forwarder } from './threads/forwarder.js';
 import { LocalReplicaProxy } from './threads/local-replica-proxy.js';
 import { receiveSockets } from './threads/socket-pipe.js';
 import { linkedOwner } from './threads/store-proxy.js';
+import type { BudgetShares, SharedNumbers } from './threads/worker-services.js';
 
 export interface WorkerStart {
   readonly index: number;
@@ -114,7 +114,7 @@ async function run(start: WorkerStart): Promise<void> {
   owner.tell('ready', undefined);
   if (config.cluster === undefined) return;
   // Loaded only where it is needed. Until then the owner answers.
-  const { openWorkerCopies } = await import('./compose/worker-replication.js');
+  const { openWorkerCopies } = await import('./backend/worker-replication.js');
   while (copies === undefined) {
     try {
       copies = await openWorkerCopies({

@@ -12,13 +12,13 @@ import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
-import { type Sharing, shareWithWorker } from './compose/share-with-worker.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
 import type { WorkerStart } from './request-worker.js';
 import { type PlainError, ThreadLink, toPlainError } from './threads/channel.js';
 import { ownHash } from './threads/local-replica-proxy.js';
 import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
+import { type Sharing, shareWithWorker } from './threads/worker-services.js';
 
 export interface FaceWorkersDeps {
   readonly config: ServerConfig;

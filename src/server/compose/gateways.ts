@@ -15,9 +15,9 @@ import { References, type ReferencesDeps } from '../../names/reference/reference
 import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
 import { dropStaleAlone, StaleKeyRecords } from '../../names/reference/stale-key-records.js';
 import { LocalStore } from '../../store/cas/local-store.js';
+import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import type { Replication } from './replication.js';
 
 /** The capability of a node whose GC keeps the parts that keys reference. */
 export const keepsKeyValues = 'keeps-key-values';

@@ -34,6 +34,8 @@ import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
+import { openOutboards } from '../backend/outboards.js';
+import type { Replication } from '../backend/replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
@@ -41,15 +43,13 @@ import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 import { keptUntil } from '../open/open-cache.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
-import { openOutboards } from '../open/open-outboards.js';
+import type { SharedNumbers, Sharing } from '../threads/worker-services.js';
 import type { Gateways } from './gateways.js';
 import type { FilesComposition } from './names.js';
 import { agentParts, composeNodeCalls } from './node-calls.js';
 import { readersElsewhere } from './remote-readers.js';
-import type { Replication } from './replication.js';
 import type { RetentionComposition } from './retention.js';
 import type { ScrubComposition } from './scrubber.js';
-import type { SharedNumbers, Sharing } from './share-with-worker.js';
 
 export interface FacesDeps {
   readonly config: ServerConfig;

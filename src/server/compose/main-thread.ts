@@ -18,22 +18,22 @@ import { BucketStore } from '../../store/bucket/bucket-store.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import { MeteredStore } from '../../store/cas/metered-store.js';
 import { Leases } from '../../store/gc/leases.js';
+import { composeCopies } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import { composeHealth, diskReporter } from '../health/compose-health.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { Closers } from '../open/closers.js';
 import { openBucket } from '../open/open-bucket.js';
 import { openCache } from '../open/open-cache.js';
 import { type OpenedStores, openServedStores } from '../open/open-stores.js';
+import { newSharedNumbers, type Sharing } from '../threads/worker-services.js';
 import { openNodes } from './cluster.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeFaces, type Faces } from './handlers.js';
+import { composeHealth, diskReporter } from './health.js';
 import { composeFiles, type FilesComposition } from './names.js';
-import { composeCopies } from './replication.js';
 import { composeRetention, hasKeyRecords, type RetentionComposition } from './retention.js';
 import { composeScrubber } from './scrubber.js';
-import { newSharedNumbers, type Sharing } from './share-with-worker.js';
 
 export interface ComposeDeps {
   readonly config: ServerConfig;

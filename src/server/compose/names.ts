@@ -31,6 +31,7 @@ import { TreeNames } from '../../names/tree/tree-names.js';
 import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import { MemoryStaging } from '../../store/cas/memory-staging.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
+import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { readDocument } from '../documents.js';
@@ -41,7 +42,6 @@ import { version } from '../version.js';
 import { readPageDocument, readPageFile } from '../web-files.js';
 import { type ClusterComposition, composeCluster } from './cluster.js';
 import { nodeStats } from './node-stats.js';
-import type { Replication } from './replication.js';
 
 export interface FilesDeps {
   readonly config: Pick<

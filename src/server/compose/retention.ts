@@ -17,15 +17,15 @@ import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
+import type { Replication } from '../backend/replication.js';
 import { dataKinds } from '../data-kinds.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 import { type Cache, type CacheDeps, evictedBucket, promising } from '../open/open-cache.js';
+import type { SharedNumbers } from '../threads/worker-services.js';
 import { type CollectorComposition, composeCollector, composeMetadataGuard } from './collector.js';
-import type { Replication } from './replication.js';
-import type { SharedNumbers } from './share-with-worker.js';
 
 export interface RetentionDeps
   extends CacheDeps,

@@ -42,6 +42,7 @@ import { MeteredStore } from '../../store/cas/metered-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
+import type { WorkerCopiesDeps } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
@@ -49,9 +50,8 @@ import { keptUntil, promising } from '../open/open-cache.js';
 import type { ThreadLink } from '../threads/channel.js';
 import { linkedFiles } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
+import type { AskedAdmission, BudgetShares, SharedNumbers } from '../threads/worker-services.js';
 import { gatewayReading } from './gateways.js';
-import type { AskedAdmission, BudgetShares, SharedNumbers } from './share-with-worker.js';
-import type { WorkerCopiesDeps } from './worker-replication.js';
 
 export type WorkerConfig = Pick<
   ServerConfig,

@@ -8,9 +8,9 @@ import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { type EvictedStore, Evictor } from '../../store/gc/evictor.js';
 import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js';
 import { LeasingStore } from '../../store/gc/leasing-store.js';
-import type { SharedNumbers } from '../compose/share-with-worker.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
+import type { SharedNumbers } from '../threads/worker-services.js';
 import { BucketUse } from './bucket-leases.js';
 import { savePromises, takePromises } from './leases-file.js';
 

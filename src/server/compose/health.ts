@@ -9,17 +9,24 @@ import { transportOver } from '../../client/grpc/connect-transport.js';
 import { ClusterClient } from '../../client/services/cluster-client.js';
 import { ensureClusterId } from '../../cluster/cluster-id.js';
 import { BucketStore } from '../../store/bucket/bucket-store.js';
-import type { Replication } from '../compose/replication.js';
-import type { ScrubComposition } from '../compose/scrubber.js';
+import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
+import { ClusterHealth } from '../health/cluster-health.js';
+import type { HealthMonitor } from '../health/health-monitor.js';
+import { diverged, etcdCheck, quorumCheck } from '../health/metadata-checks.js';
+import {
+  cacheCheck,
+  comparisonCheck,
+  diskFailure,
+  diskSpaceCheck,
+  scrubCheck,
+  serverCheck,
+} from '../health/node-checks.js';
+import { bucketInventoryCheck } from '../health/watched-bucket.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
 import type { Cache } from '../open/open-cache.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
-import { ClusterHealth } from './cluster-health.js';
-import type { HealthMonitor } from './health-monitor.js';
-import { diverged, etcdCheck, quorumCheck } from './metadata-checks.js';
-import { cacheCheck, comparisonCheck, diskFailure, diskSpaceCheck, scrubCheck, serverCheck } from './node-checks.js';
-import { bucketInventoryCheck } from './watched-bucket.js';
+import type { ScrubComposition } from './scrubber.js';
 
 export interface HealthDeps {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'store' | 'meta'>;

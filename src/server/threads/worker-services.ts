@@ -13,12 +13,12 @@ import type { LocalStore } from '../../store/cas/local-store.js';
 import type { MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
 import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
 import type { SharedLeases } from '../../store/gc/leases.js';
-import type { Handlers } from '../threads/channel.js';
-import { fileHandlers, type SharedFiles } from '../threads/file-proxy.js';
-import { kvHandlers } from '../threads/kv-proxy.js';
-import { ownStoreHandlers } from '../threads/local-replica-proxy.js';
-import { storeHandlers } from '../threads/store-proxy.js';
-import type { Replication } from './replication.js';
+import type { Replication } from '../backend/replication.js';
+import type { Handlers } from './channel.js';
+import { fileHandlers, type SharedFiles } from './file-proxy.js';
+import { kvHandlers } from './kv-proxy.js';
+import { ownStoreHandlers } from './local-replica-proxy.js';
+import { storeHandlers } from './store-proxy.js';
 
 /** Numbers that all threads share, each in shared memory of its own. */
 export interface SharedNumbers {

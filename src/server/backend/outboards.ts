@@ -8,7 +8,7 @@ import { BucketStore } from '../../store/bucket/bucket-store.js';
 import { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { ServerConfig } from '../config/config.js';
-import { bucketDirectory } from './data-directory.js';
+import { bucketDirectory } from '../open/data-directory.js';
 
 export function openOutboards(store: BlobStore, { data }: Pick<ServerConfig, 'data'>, random: Random): Outboards {
   if (!(store instanceof LocalStore || store instanceof BucketStore)) return new Outboards(store);

@@ -47,10 +47,10 @@ import type { DeleteParticipant } from '../../store/replicated/replica/delete-pa
 import { LocalReplica, type StoredLeases } from '../../store/replicated/replica/local-replica.js';
 import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
+import type { OwnNode } from '../compose/cluster.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import type { OwnNode } from './cluster.js';
-import { type ClusterNotes, composeNotes } from './key-records.js';
+import { type ClusterNotes, composeNotes } from './cluster-key-records.js';
 
 export interface CopiesDeps {
   readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'gateways'>;

@@ -1,0 +1,35 @@
+// The counters and flags that all threads share. Each is in a `SharedArrayBuffer`, so a worker reads it without a message.
+
+export interface SharedNumbers {
+  /** Bytes taken from the memory budget of streams. */
+  readonly budgetBytes: Int32Array;
+  /** Bytes taken from the memory budget of RPC messages. */
+  readonly messageBytes: Int32Array;
+  /** 1 once an account exists. From then on workers must authorize every request. */
+  readonly accountsExist: Int32Array;
+  /** Incremented whenever the key that signs tokens may have been rotated. */
+  readonly keyTurn: Int32Array;
+  /** 1 once the blobs have replicas on other nodes. */
+  readonly isReplicated: Int32Array;
+  /** The number of two-phase deletes that are prepared on this node. */
+  readonly pendingDeletes: Int32Array;
+  /** Undefined unless the server is a cache. */
+  readonly leases: SharedLeases | undefined;
+  readonly holds: SharedHolds;
+}
+
+/** One worker's share of each budget, which the main thread reclaims if the worker dies. */
+export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes'>;
+
+const number = () => new Int32Array(new SharedArrayBuffer(4));
+
+export function newBudgetShares(): BudgetShares {
+  return { budgetBytes: number(), messageBytes: number() };
+}
+
+export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
+  return {
+    ...{ ...newBudgetShares(), accountsExist: number(), keyTurn: number() },
+    ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
+  };
+}
