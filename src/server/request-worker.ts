@@ -4,26 +4,27 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { createProtocolListener, type ProtocolListener } from '../api/listener/protocol-listener.js';
 import { sleep, systemClock } from '../base/clock.js';
-import type { BlobHash } from '../base/digest.js';
 import { assert } from '../base/errors.js';
 import { limits } from '../base/limits.js';
 import { systemRandom } from '../base/random.js';
 import { nodeFileSystem } from '../lib/log/node-file-system.js';
-import type { SharedChange, SharedDeps } from '../store/cas/main-thread-store.js';
+import type { SharedDeps } from '../store/cas/main-thread-store.js';
 import { Outboards } from '../store/cas/outboards/outboards.js';
 import { SharedStore } from '../store/cas/shared-store.js';
-import type { WorkerCopies } from './backend/worker-replication.js';
+import type { WorkerReplication } from './backend/worker-replication.js';
 import { composeWorker, type WorkerConfig } from './compose/worker.js';
 import { createLogger } from './config/logger.js';
 import { type OpenedTls, openTls } from './config/tls.js';
 import { drainPorts } from './drain.js';
 import { openTracing, tracedListeners } from './open/open-tracing.js';
-import { ThreadLink, toPlainError } from './threads/channel.js';
+import { Channel, toPlainError } from './threads/channel.js';
 import { Forwarder } from './threads/forwarder.js';
+import { kvProxy } from './threads/kv-proxy.js';
 import { LocalReplicaProxy } from './threads/local-replica-proxy.js';
+import type { BudgetShares, SharedNumbers } from './threads/shared-numbers.js';
 import { receiveSockets } from './threads/socket-pipe.js';
-import { linkedOwner } from './threads/store-proxy.js';
-import type { BudgetShares, SharedNumbers } from './threads/worker-services.js';
+import { storeProxy } from './threads/store-proxy.js';
+import type { WorkerChannel } from './threads/worker-services.js';
 
 export interface WorkerStart {
   readonly index: number;
@@ -48,48 +49,39 @@ async function run(start: WorkerStart): Promise<void> {
   const tracer = tracing?.tracer;
   const ports: ProtocolListener[] = [];
   let tls: OpenedTls | undefined;
-  let copies: WorkerCopies | undefined;
+  let replication: WorkerReplication | undefined;
   assert(parentPort !== null, 'a face worker is a thread');
-  const owner = new ThreadLink(parentPort, {
-    changed(change: SharedChange) {
+  const channel: WorkerChannel = new Channel(parentPort);
+  const owner = storeProxy(channel.proxy('store'));
+  const store = new SharedStore({ shared, owner, fs: nodeFileSystem, clock, random });
+  const { directory, temporaryPrefix } = shared;
+  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
+  const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
+  const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, channel, numbers);
+  const composition = composeWorker({
+    ...{ config, name: String(index + 1), store, own, outboards, numbers, shares },
+    ...{ channel, logger, clock, random, tracer, connections },
+  });
+  channel.expose('worker', {
+    changed(change) {
       store.changed(change);
       if (change.kind === 'large-blob-removed') outboards.forget(change.hash).catch(() => {});
     },
     snapshot: () => composition.metrics.snapshot(),
-    reloadCertificates: () => tls?.files.reload(),
-    writesSettled: ({ blobs, placementRevision }: { blobs: readonly BlobHash[]; placementRevision: number }) =>
-      copies?.settled(blobs, placementRevision),
-    async drain(milliseconds: number) {
+    reloadCertificates: async () => tls?.files.reload(),
+    writesSettled: async (...args) => replication?.settled(...args),
+    async drain(milliseconds) {
       composition.serving.drain();
       tls?.files.close();
       await drainPorts(ports, composition.shutdown, clock, milliseconds);
       await composition.settled();
-      await copies?.close();
+      await replication?.close();
       await outboards.close();
       await store.close();
       await tracing?.close();
     },
   });
-  const store = new SharedStore({ shared, owner: linkedOwner(owner), fs: nodeFileSystem, clock, random });
-  const { directory, temporaryPrefix } = shared;
-  const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random, temporaryPrefix });
-  const connections = () => ports.reduce((sum, port) => sum + port.connections(), 0);
-  const own = config.cluster === undefined ? store : new LocalReplicaProxy(store, owner, numbers);
-  const composition = composeWorker({
-    config,
-    name: String(index + 1),
-    store,
-    own,
-    outboards,
-    numbers,
-    shares,
-    owner,
-    logger,
-    clock,
-    random,
-    tracer,
-    connections,
-  });
+
   try {
     tls = config.tls && (await openTls(config.tls, clock, logger));
     for (const [at, address] of config.listen.entries()) {
@@ -108,17 +100,18 @@ async function run(start: WorkerStart): Promise<void> {
       else ports[at]!.accept(socket.once('close', gone));
     });
   } catch (error) {
-    owner.tell('failed', toPlainError(error));
+    channel.notifier('startup').failed(toPlainError(error));
     return;
   }
-  owner.tell('ready', undefined);
+  channel.notifier('startup').ready();
   if (config.cluster === undefined) return;
   // Loaded only where it is needed. Until then the owner answers.
-  const { openWorkerCopies } = await import('./backend/worker-replication.js');
-  while (copies === undefined) {
+  const { openWorkerReplication } = await import('./backend/worker-replication.js');
+  while (replication === undefined) {
     try {
-      copies = await openWorkerCopies({
-        ...{ own, deleter: store, owner, logger, clock, random, tracer },
+      replication = await openWorkerReplication({
+        ...{ localReplica: own, kv: kvProxy(channel.proxy('kv')), token: channel.proxy('cluster').nodeToken },
+        ...{ logger, clock, random, tracer },
         config: config.cluster,
       });
     } catch (err) {
@@ -126,7 +119,7 @@ async function run(start: WorkerStart): Promise<void> {
       await sleep(clock, limits.followRetryMilliseconds);
     }
   }
-  composition.useCopies(copies.store);
+  composition.useReplication(replication);
 }
 
 await run(workerData as WorkerStart);

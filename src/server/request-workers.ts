@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import { type Snapshot, sumOfCounters } from '../api/metrics/metrics.js';
 import { backoff } from '../base/async/backoff.js';
+import { deferred } from '../base/async/deferred.js';
 import { type Clock, sleep } from '../base/clock.js';
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -15,10 +16,14 @@ import type { Logger } from '../base/logger.js';
 import type { WorkerConfig } from './compose/worker.js';
 import type { ServerConfig } from './config/config.js';
 import type { WorkerStart } from './request-worker.js';
-import { type PlainError, ThreadLink, toPlainError } from './threads/channel.js';
-import { ownHash } from './threads/local-replica-proxy.js';
+import { Channel, fromPlainError, type Remote, toPlainError } from './threads/channel.js';
 import { openSocketPipe, type SocketSender } from './threads/socket-pipe.js';
-import { type Sharing, shareWithWorker } from './threads/worker-services.js';
+import {
+  type MainThreadChannel,
+  type Sharing,
+  shareWithWorker,
+  type WorkerServices,
+} from './threads/worker-services.js';
 
 export interface FaceWorkersDeps {
   readonly config: ServerConfig;
@@ -39,7 +44,7 @@ const faceWorker = new URL(
 
 interface WorkerThread {
   readonly thread: Worker;
-  readonly link: ThreadLink;
+  readonly remote: Remote<WorkerServices['worker']>;
   /** Resolves when the thread can take connections, and rejects if it fails before that. */
   readonly ready: Promise<void>;
   /** Resolves with the cause when the thread has ended and all that it held is released. */
@@ -105,31 +110,22 @@ export class FaceWorkers {
 
   #spawn(index: number, sockets: string): WorkerThread {
     const { config, sharing, tunnels, logger, script = faceWorker } = this.#deps;
-    const shared = shareWithWorker(sharing, (change) => link.tell('changed', change));
+    const shared = shareWithWorker(sharing);
     const workerData: WorkerStart = {
       ...{ index, tunnels, sockets, config: workerConfig(config), held: this.#held },
       ...{ shared: shared.deps, shares: shared.shares, numbers: sharing.numbers },
     };
     const thread = new Worker(script, { workerData, name: `faces ${index + 1}` });
-    let start: { resolve(): void; reject(error: Error): void };
-    const ready = new Promise<void>((resolve, reject) => {
-      start = { resolve, reject };
-    });
-    const link: ThreadLink = new ThreadLink(thread, {
-      ...shared.handlers,
-      ready: () => start.resolve(),
-      failed: ({ code, message }: PlainError) => start.reject(new CairnError(code, message)),
-    });
-    sharing.copies?.addWriter(
-      (blobs, placementRevision) => link.ask<void>('writesSettled', { blobs: blobs.map(ownHash), placementRevision }),
-      shared.gone,
-    );
+    const channel: MainThreadChannel = new Channel(thread);
+    shared.serve(channel);
+    const start = deferred();
+    channel.expose('startup', { ready: start.resolve, failed: (error) => start.reject(fromPlainError(error)) });
     let thrown: unknown;
     thread.on('error', (error) => {
       thrown = error;
     });
     const ended = new Promise<number>((resolve) => thread.once('exit', resolve)).then(async (exitCode) => {
-      link.end();
+      channel.end();
       const cause = thrown ?? new Error(`a worker ended with exit code ${exitCode}`);
       const { code, message } = toPlainError(cause);
       const error = new CairnError(code, message, { cause });
@@ -137,7 +133,7 @@ export class FaceWorkers {
       await shared.release().catch((err) => logger.warn({ err }, "cannot remove a dead worker's temporary files"));
       return error;
     });
-    return { thread, link, ready, ended };
+    return { thread, remote: channel.proxy('worker'), ready: start.promise, ended };
   }
 
   #add(index: number, worker: RunningWorker): void {
@@ -211,7 +207,7 @@ export class FaceWorkers {
   async snapshots(): Promise<Snapshot[]> {
     await Promise.allSettled(
       this.#running().map(async (worker) => {
-        worker.snapshot = await worker.link.ask<Snapshot>('snapshot', undefined);
+        worker.snapshot = await worker.remote.snapshot();
       }),
     );
     return [...this.#running().map(({ snapshot }) => snapshot), await this.#retired];
@@ -219,14 +215,14 @@ export class FaceWorkers {
 
   /** A worker that starts later reads the files by itself. */
   async reloadCertificates(): Promise<void> {
-    await Promise.allSettled(this.#running().map(({ link }) => link.ask('reloadCertificates', undefined)));
+    await Promise.allSettled(this.#running().map(({ remote }) => remote.reloadCertificates()));
   }
 
   /** Resolves when no worker has a connection left. `give` must not be called any more. The threads end with the process. */
   async drain(milliseconds: number): Promise<void> {
     this.#isStopping = true;
     for (const { socket } of this.#waiting.splice(0)) socket.destroy();
-    await Promise.allSettled(this.#running().map(({ link }) => link.ask('drain', milliseconds)));
+    await Promise.allSettled(this.#running().map(({ remote }) => remote.drain(milliseconds)));
     for (const { thread, sender } of this.#running()) {
       thread.unref();
       sender.unref();

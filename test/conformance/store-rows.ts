@@ -9,10 +9,9 @@ import { systemClock } from '../../src/base/clock.js';
 import { systemRandom } from '../../src/base/random.js';
 import { MaintenanceStore } from '../../src/cluster/maintenance-store.js';
 import { nodeFileSystem } from '../../src/lib/log/node-file-system.js';
-import { ThreadLink } from '../../src/server/threads/channel.js';
-import { linkedOwner, storeHandlers } from '../../src/server/threads/store-proxy.js';
+import { Channel } from '../../src/server/threads/channel.js';
+import { type StoreService, storeProxy, storeService } from '../../src/server/threads/store-proxy.js';
 import type { LocalStore } from '../../src/store/cas/local-store.js';
-import type { SharedChange } from '../../src/store/cas/main-thread-store.js';
 import { MemoryStore } from '../../src/store/cas/memory-store.js';
 import { MeteredStore } from '../../src/store/cas/metered-store.js';
 import type { LocalStoreOptions } from '../../src/store/cas/open-local-store.js';
@@ -111,17 +110,16 @@ export const shared: StoreRow = {
   open: async () => {
     const inner = await disk.open();
     const { port1, port2 } = new MessageChannel();
-    let store: SharedStore | undefined;
-    const link = new ThreadLink(port2, { changed: (change: SharedChange) => store?.changed(change) });
-    const { deps, owner } = (inner.store as LocalStore).share((change) => answering.tell('changed', change));
-    const answering = new ThreadLink(port1, storeHandlers(owner));
-    store = new SharedStore({
-      shared: deps,
-      owner: linkedOwner(link),
-      fs: nodeFileSystem,
-      clock: systemClock,
-      random: systemRandom,
+    const { deps, owner } = (inner.store as LocalStore).share((change) => main.notifier('worker').changed(change));
+    type Main = { store: StoreService };
+    type Worker = { worker: Pick<SharedStore, 'changed'> };
+    const [main, worker] = [new Channel<Main, Worker>(port1), new Channel<Worker, Main>(port2)];
+    main.expose('store', storeService(owner));
+    const store = new SharedStore({
+      ...{ shared: deps, owner: storeProxy(worker.proxy('store')) },
+      ...{ fs: nodeFileSystem, clock: systemClock, random: systemRandom },
     });
+    worker.expose('worker', store);
     return {
       store,
       async close() {

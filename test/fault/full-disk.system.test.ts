@@ -119,7 +119,7 @@ describeWith('a real disk that is small', 'root and unshare', smallDisks, () => 
     const config = serverConfig({ data, logLevel: 'silent' });
     const deps = { config, logger: createLogger('silent'), clock: systemClock, random: systemRandom };
     const opened = await openStores({ ...deps, setReadOnly: () => {} });
-    [store, kv] = [opened.store as LocalStore, opened.metadata.kv as LevelKv];
+    [store, kv] = [opened.store, opened.metadata.kv as LevelKv];
     await expectAnswered();
     await remove([...stored.keys()].slice(0, 3));
     await expectAnswered();

@@ -19,7 +19,7 @@ import { limits } from '../../src/base/limits.js';
 import { digestBlob } from '../../src/lib/blake3/hasher.js';
 import { serverConfig } from '../../src/server/config/config.js';
 import { FaceWorkers, type FaceWorkersDeps } from '../../src/server/request-workers.js';
-import { newSharedNumbers } from '../../src/server/threads/worker-services.js';
+import { newSharedNumbers } from '../../src/server/threads/shared-numbers.js';
 import { type CairnServerProcess, runCairn, startCairnServer } from '../support/cairn-process.js';
 import { openStoreIn, withDirectory } from '../support/local-store.js';
 import { killWorker, mortalWorkers } from '../support/mortal-workers.js';
@@ -383,7 +383,7 @@ async function withParts(body: (deps: Omit<FaceWorkersDeps, 'onFailure'>) => Pro
           authorizer: openGate,
           admit: () => everybody,
           verifyNode: () => Promise.reject(new Error('there are no other nodes')),
-          copies: undefined,
+          cluster: undefined,
         },
         tunnels: ['nowhere'],
         logger: { error: () => {}, warn: () => {} },

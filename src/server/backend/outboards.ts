@@ -1,25 +1,24 @@
-// The outboards of the server's store: beside its blobs, and removed together with them; or, if those are in an object store, beside
-// its cache, and removed at the next start.
+// Opens the outboards of a backend, which are files on this machine's disk.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Random } from '../../base/random.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
-import { BucketStore } from '../../store/bucket/bucket-store.js';
-import { LocalStore } from '../../store/cas/local-store.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
-import type { ServerConfig } from '../config/config.js';
-import { bucketDirectory } from '../open/data-directory.js';
 
-export function openOutboards(store: BlobStore, { data }: Pick<ServerConfig, 'data'>, random: Random): Outboards {
-  if (!(store instanceof LocalStore || store instanceof BucketStore)) return new Outboards(store);
-  const directory = store instanceof BucketStore ? bucketDirectory(data) : data;
+/** The outboard of a local blob is removed together with the blob. */
+export function localOutboards(store: LocalStore, directory: string, random: Random): Outboards {
+  const outboards = sweptOutboards(store, directory, random);
+  store.watch((change) => {
+    // If the removal fails, the next start removes the file.
+    if (change.kind === 'large-blob-removed') outboards.remove(change.hash).catch(() => {});
+  });
+  return outboards;
+}
+
+/** Removes, in the background, the outboards of blobs that no longer exist. */
+export function sweptOutboards(store: BlobStore, directory: string, random: Random): Outboards {
   const outboards = new Outboards(store, { fs: nodeFileSystem, directory, random });
-  if (store instanceof LocalStore) {
-    // A file that cannot be removed is swept at the next start.
-    store.watch((change) => {
-      if (change.kind === 'large-blob-removed') outboards.remove(change.hash).catch(() => {});
-    });
-  }
   outboards.sweep();
   return outboards;
 }

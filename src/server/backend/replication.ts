@@ -8,9 +8,7 @@ import type { BlobStore } from '../../base/blob-store.js';
 import { type Clock, sleep } from '../../base/clock.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
-import type { LocalKeyRecordStore } from '../../base/key-record-store.js';
 import { limits } from '../../base/limits.js';
-import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import { transportOver } from '../../client/grpc/connect-transport.js';
 import { AgentClient } from '../../client/services/agent-client.js';
@@ -21,50 +19,46 @@ import { isWholeIn, type RecoveryDeps } from '../../cluster/recovery.js';
 import { settingsIn } from '../../cluster/settings.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
-import type { ReferencedBlobs } from '../../names/reference/referenced-blobs.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
 import { holdersOf, TwoPhaseDeletes } from '../../store/replicated/delete/two-phase-delete.js';
-import { NodeStores } from '../../store/replicated/peers/node-stores.js';
 import { cacheCapabilities, refuseOtherTerms } from '../../store/replicated/placement/cache-settings.js';
 import { clientNodes, supportsTwoPhaseDelete } from '../../store/replicated/placement/client-nodes.js';
 import { dataNodes, holdsBlobs, writesTombstones } from '../../store/replicated/placement/data-nodes.js';
-import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
+import type { FollowedMap } from '../../store/replicated/placement/followed-map.js';
 import { countMoves } from '../../store/replicated/placement/partition-moves.js';
 import { partitionOf, placementKey } from '../../store/replicated/placement/placement.js';
 import { PlacementController, type PlacementState } from '../../store/replicated/placement/placement-controller.js';
 import { needsRepair, type PlacementTarget } from '../../store/replicated/placement/placement-target.js';
-import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
 import { currentReplicasMin } from '../../store/replicated/quorum/replica-set.js';
-import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
 import { locateReplicas } from '../../store/replicated/read/locate-replicas.js';
-import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
 import { backfillPartition, type MoveDeps } from '../../store/replicated/repair/backfill.js';
-import { type DamagedReplicas, repairDamage } from '../../store/replicated/repair/damage-repair.js';
+import { repairDamage } from '../../store/replicated/repair/damage-repair.js';
 import { RateLimiter } from '../../store/replicated/repair/rate-limiter.js';
 import { Rebalancer } from '../../store/replicated/repair/rebalancer.js';
 import { repairBlob } from '../../store/replicated/repair/repair-blob.js';
 import { ReplicaRebalancing } from '../../store/replicated/repair/replica-rebalancing.js';
 import type { DeleteParticipant } from '../../store/replicated/replica/delete-participant.js';
 import { LocalReplica, type StoredLeases } from '../../store/replicated/replica/local-replica.js';
-import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
+import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
-import type { OwnNode } from '../compose/cluster.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
+import type { ThisNode } from '../open/this-node.js';
 import { type ClusterNotes, composeNotes } from './cluster-key-records.js';
+import { clusterStore } from './cluster-store.js';
 
-export interface CopiesDeps {
-  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache' | 'gateways'>;
+export interface ReplicationDeps {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'raft' | 'cache'>;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
   readonly kv: KvStore;
   /** This node's. */
-  readonly store: BlobStore & DamagedReplicas;
-  readonly keyRecords: LocalKeyRecordStore;
+  readonly store: LocalStore;
   /** What this node has promised about its blobs, if it is a cache. */
   readonly leases: StoredLeases | undefined;
   readonly pendingDeletesCount: Int32Array;
-  readonly opened: OwnNode;
+  readonly nodes: ThisNode;
   /** Of the Raft group that has the metadata, if one does. */
   readonly members: Pick<Members, 'list' | 'requireReplicas'> | undefined;
   /** Called once, when blobs are no longer this node's alone. */
@@ -88,8 +82,6 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   readonly store: BlobStore;
   /** The notes of the whole cluster. To be used when the blobs are replicated. */
   readonly clusterNotes: ClusterNotes;
-  /** What references need, here or in the whole cluster. */
-  readonly referenced: Pick<ReferencedBlobs, 'find'>;
   readonly listCandidates: BlobStore['list'];
   readonly isReplicated: boolean;
   /** False after a crash, until this node has compared its partitions with the other replicas. */
@@ -106,21 +98,18 @@ export interface Replication extends Pick<AgentDeps, 'fill' | 'writesSettled' | 
   close(): Promise<void>;
 }
 
-export async function composeCopies(deps: CopiesDeps): Promise<Replication> {
-  const { config, logger, clock, random, kv, opened, onReplicated } = deps;
-  const { rows, nodes, peers, generation } = opened;
+export async function openReplication(deps: ReplicationDeps): Promise<Replication> {
+  const { config, logger, clock, random, kv, onReplicated } = deps;
+  const { rows, nodes, peers, generation } = deps.nodes;
   const self = config.nodeId;
-  const map = new FollowedMap({ self, rows, nodes });
-  const own = new LocalReplica({
-    ...{ store: deps.store, map, clock, leases: deps.leases, pendingDeletesCount: deps.pendingDeletesCount },
-    onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+  const { map, behind, own, stores, tombstones, replicated, clients } = clusterStore({
+    ...deps,
+    localReplica: (map, behind) =>
+      new LocalReplica({
+        ...{ store: deps.store, map, clock, leases: deps.leases, pendingDeletesCount: deps.pendingDeletesCount },
+        onDeleteLost: (blobs) => behind.note(() => holdersOf(map.placement, blobs)),
+      }),
   });
-  const stores = new NodeStores({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
-  const behind = new StaleMarks({ kv, map, clock });
-  const tombstones = new Tombstones({ kv, map, random });
-  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
-  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
-  const clients = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
   const agentAt = (url: string) => new AgentClient(transportOver(peers.transportTo(url)));
   const agentOf = (nodeId: string) => {
     const node = nodes.find(nodeId);
@@ -128,7 +117,7 @@ export async function composeCopies(deps: CopiesDeps): Promise<Replication> {
     return agentAt(node.url);
   };
   const clusterNotes = composeNotes({
-    ...{ keyRecords: deps.keyRecords, map, behind, blobs: replicated, clock, nodeOf: agentOf },
+    ...{ keyRecords: deps.store.keyRecords, map, behind, blobs: replicated, clock, nodeOf: agentOf },
   });
   const swept: DeleteParticipant = {
     condemn: (...sweep) => own.condemn(...sweep),
@@ -297,11 +286,6 @@ export async function composeCopies(deps: CopiesDeps): Promise<Replication> {
       isReplicated ? replicated.list({ ...options, everywhere: true }) : alone.list(options),
     clusterNotes,
     keyRecords: () => clusterNotes.own,
-    referenced: {
-      // Where nobody writes references, no deletion waits for other nodes, or fails with them.
-      find: (blobs) =>
-        (isReplicated && config.gateways.length > 0 ? clusterNotes.replicated : clusterNotes.own).findReferences(blobs),
-    },
     sweeps,
     swept: () => swept,
     take: (...blob) => own.write(...blob),

@@ -7,32 +7,24 @@ import type { RpcService } from '../../api/rpc/call/rpc-service.js';
 import type { LaneMethod } from '../../api/rpc/fast-path/method.js';
 import type { Clock } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
-import type { KeyRecordStore, ListableKeyRecords } from '../../base/key-record-store.js';
+import type { KeyRecordStore } from '../../base/key-record-store.js';
 import type { Random } from '../../base/random.js';
 import type { KvStore } from '../../meta/kv.js';
 import { LfsObjects } from '../../names/reference/lfs-objects.js';
 import { References, type ReferencesDeps } from '../../names/reference/references.js';
 import { Sha256Store, type Sha256StoreDeps } from '../../names/reference/sha256-store.js';
-import { dropStaleAlone, StaleKeyRecords } from '../../names/reference/stale-key-records.js';
-import { LocalStore } from '../../store/cas/local-store.js';
-import type { Replication } from '../backend/replication.js';
 import type { ServerConfig } from '../config/config.js';
-import type { createLogger } from '../config/logger.js';
 
 /** The capability of a node whose GC keeps the parts that keys reference. */
 export const keepsKeyValues = 'keeps-key-values';
 
 export interface GatewaysDeps extends Pick<ReferencesDeps, 'isShared' | 'retention'> {
   readonly config: Pick<ServerConfig, 'gateways' | 'durability' | 'tls' | 'cache'>;
-  readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
   readonly kv: KvStore;
   readonly nodes: { list(): readonly { readonly capabilities: readonly string[] }[] };
-  /** This server's own, or those of its bucket. */
-  readonly own: LocalStore | { readonly keyRecords: ListableKeyRecords };
-  /** Undefined where other servers keep nothing for this one. */
-  readonly copies: Pick<Replication, 'clusterNotes' | 'isReplicated'> | undefined;
+  readonly keyRecords: KeyRecordStore;
   /** As clients use it. */
   readonly store: GatewayDeps['blobs'];
   readonly countLookup: GatewayDeps['countLookup'];
@@ -42,7 +34,6 @@ export interface Gateways {
   readonly routes: readonly Route[];
   services(rpc: GatewayRpcDeps): RpcService[];
   fastPathMethods(rpc: GatewayRpcDeps): LaneMethod[];
-  close(): Promise<void>;
 }
 
 /** `failed_precondition` for gateways that could not keep what they are given. */
@@ -67,14 +58,7 @@ export function gatewayReading({
 }
 
 export function composeGateways(deps: GatewaysDeps): Gateways {
-  const { config, random, own, copies, isShared, store, retention, clock, countLookup } = deps;
-  const now = () => (copies?.isReplicated ? copies.clusterNotes.replicated : own.keyRecords);
-  const keyRecords: KeyRecordStore = {
-    read: (keys) => now().read(keys),
-    write: (some) => now().write(some),
-    keep: (some) => now().keep(some),
-    written: (key, signal) => now().written(key, signal),
-  };
+  const { config, random, keyRecords, isShared, store, retention, clock, countLookup } = deps;
   // A cache evicts values like any standalone blob, and 0.2.0 would collect parts that only keys reference.
   const valuesAreCollectable = () =>
     config.cache === undefined && deps.nodes.list().every(({ capabilities }) => capabilities.includes(keepsKeyValues));
@@ -85,24 +69,10 @@ export function composeGateways(deps: GatewaysDeps): Gateways {
     random,
     isEncrypted: config.tls !== undefined,
   };
-  const stale = own instanceof LocalStore ? staleNotes(own, deps) : undefined;
-  stale?.start();
   const gateways = enabledGateways(config.gateways);
   return {
     routes: gateways.routes(gatewayDeps),
     services: (rpc) => gateways.services(gatewayDeps, rpc),
     fastPathMethods: (rpc) => gateways.fastPathMethods(gatewayDeps, rpc),
-    close: async () => stale?.close(),
   };
-}
-
-function staleNotes(own: LocalStore, { copies, clock, logger }: Pick<GatewaysDeps, 'copies' | 'clock' | 'logger'>) {
-  return new StaleKeyRecords({
-    ...{ keyRecords: own.keyRecords, clock, deletedCount: () => own.deletedCount },
-    dropStale: (found) =>
-      copies?.isReplicated
-        ? copies.clusterNotes.dropStale(found)
-        : dropStaleAlone(own.keyRecords, (blob) => own.has(blob), found),
-    onFailed: (err) => logger.warn({ err }, 'keys of blobs that are gone were not removed'),
-  });
 }

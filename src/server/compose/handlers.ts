@@ -23,33 +23,31 @@ import { ownMethods } from '../../api/rpc/fast-path/own-methods.js';
 import { nodeAdmission } from '../../api/rpc/node-admission.js';
 import { rpcHandler } from '../../api/rpc/rpc-handler.js';
 import { rpcServices, type ServiceDeps } from '../../api/rpc/rpc-services.js';
+import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
 import { admission } from '../../api/rpc/token-admission.js';
 import { CompleteTrees } from '../../api/trees/complete-trees.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
-import { LocalStore } from '../../store/cas/local-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
-import { openOutboards } from '../backend/outboards.js';
-import type { Replication } from '../backend/replication.js';
+import type { Backend, Scrubbing } from '../backend/backend.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
 import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
-import { keptUntil } from '../open/open-cache.js';
 import type { OpenedMetadata } from '../open/open-metadata.js';
-import type { SharedNumbers, Sharing } from '../threads/worker-services.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
+import type { Sharing } from '../threads/worker-services.js';
 import type { Gateways } from './gateways.js';
 import type { FilesComposition } from './names.js';
 import { agentParts, composeNodeCalls } from './node-calls.js';
 import { readersElsewhere } from './remote-readers.js';
 import type { RetentionComposition } from './retention.js';
-import type { ScrubComposition } from './scrubber.js';
+import { keptUntil } from './store-stack.js';
 
 export interface FacesDeps {
   readonly config: ServerConfig;
@@ -63,14 +61,13 @@ export interface FacesDeps {
   readonly numbers: SharedNumbers;
   /** Memory for streams. */
   readonly budget: ByteBudget;
-  /** This server's own store, or that of its bucket. */
-  readonly own: BlobStore;
+  readonly backend: Backend;
   readonly metadata: OpenedMetadata;
   readonly accounts: Accounts;
   readonly nodes: OpenedNodes;
-  readonly copies: Replication | undefined;
-  readonly scrub: ScrubComposition | undefined;
+  readonly scrub: Scrubbing | undefined;
   readonly retention: RetentionComposition;
+  readonly retentionCalls: RetentionCalls;
   readonly files: FilesComposition;
   readonly gateways: Gateways | undefined;
   /** Closes what is opened here. */
@@ -86,9 +83,10 @@ export interface Faces extends Pick<Sharing, 'admit' | 'verifyNode'> {
 }
 
 export function composeFaces(deps: FacesDeps): Faces {
-  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, own, accounts, copies } = deps;
-  const { closers } = deps;
-  const { store, cluster, files, treeNames, apiRoutes } = deps.files;
+  const { config, logger, clock, random, tracer, serving, metrics, numbers, budget, backend, accounts, closers } = deps;
+  const { disk, replication } = backend;
+  const { store } = deps.retention;
+  const { cluster, files, treeNames, apiRoutes } = deps.files;
   const { authorizer } = accounts;
 
   const shutdown = new AbortController();
@@ -106,9 +104,9 @@ export function composeFaces(deps: FacesDeps): Faces {
     ]),
   };
 
-  const ownOutboards = openOutboards(own, config, random);
+  const ownOutboards = backend.openOutboards();
   closers.add(() => ownOutboards.close());
-  const outboards = copies === undefined ? ownOutboards : new Outboards(copies.store);
+  const outboards = replication === undefined ? ownOutboards : new Outboards(backend.blobs);
   closers.add(() => outboards.close());
   const blobs = { store, outboards, keptUntil: keptUntil(clock, numbers.leases) };
 
@@ -130,9 +128,9 @@ export function composeFaces(deps: FacesDeps): Faces {
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
   const beginHold = async () => deps.retention.holds.begin();
   const nodeCalls = composeNodeCalls({
-    ...{ config, clients: rpcDeps, store: copies?.own ?? own, outboards: ownOutboards, http },
+    ...{ config, clients: rpcDeps, store: backend.nodeStore, outboards: ownOutboards, http },
     admit: nodeAdmission(new NodeAuthorizer({ verify: verifyNode, keyTurn, clock })),
-    agent: own instanceof LocalStore ? agentParts({ config, store: own, clock, copies, beginHold }) : undefined,
+    agent: disk && agentParts({ config, store: disk, clock, copies: replication, beginHold }),
   });
 
   const cors = createCors(config.corsOrigins);
@@ -156,9 +154,10 @@ export function composeFaces(deps: FacesDeps): Faces {
 
 /** What only RPCs need. */
 function rpcPartsOf(deps: FacesDeps) {
-  const { config, logger, clock, random, serving, tokens, budget, own, copies, accounts, metadata } = deps;
+  const { config, logger, clock, random, serving, tokens, budget, accounts, metadata } = deps;
+  const { disk, replication } = deps.backend;
   const { cluster, files, treeNames, numberedFiles, streams } = deps.files;
-  const { retaining, calls } = deps.retention;
+  const { retaining } = deps.retention;
   const { kv, members } = metadata;
   const { transportTokens, advertise, recommendedConcurrency, negotiateConcurrency, nodeId } = config;
   const tokenHolders = new TokenHolders();
@@ -169,13 +168,12 @@ function rpcPartsOf(deps: FacesDeps) {
     watchRevocation: accounts.authorizer.watch,
     accounts: { accounts, signIn: new SignIn({ accounts, clock, registrationRole: config.registrationRole }) },
     refuseDeletion: retaining.refuseDeletion.bind(retaining),
-    retention: calls,
+    retention: deps.retentionCalls,
     scrub: deps.scrub,
     readersElsewhere: readersElsewhere({ opened: deps.nodes, nodeId, clock, random }),
     cluster: cluster.service,
     events: { ...cluster.service, kv, clock, random, files, tasks: cluster.tasks },
     lookups: new TurnBudget(limits.lookupSliceCountMax),
-    completeTrees:
-      own instanceof LocalStore && copies === undefined ? new CompleteTrees(() => own.deletedCount) : undefined,
+    completeTrees: disk && replication === undefined ? new CompleteTrees(() => disk.deletedCount) : undefined,
   };
 }

@@ -9,31 +9,23 @@ import { TransportTokens } from '../../api/rpc/call/transport-tokens.js';
 import { BackgroundTime } from '../../base/async/background-time.js';
 import { ByteBudget } from '../../base/async/byte-budget.js';
 import type { Clock } from '../../base/clock.js';
-import type { BlobHash } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
-import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
-import { BucketStore } from '../../store/bucket/bucket-store.js';
-import { LocalStore } from '../../store/cas/local-store.js';
-import { MeteredStore } from '../../store/cas/metered-store.js';
-import { Leases } from '../../store/gc/leases.js';
-import { composeCopies } from '../backend/replication.js';
+import { DeleteVoter, openStorage } from '../backend/open-storage.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { HealthMonitor } from '../health/health-monitor.js';
 import { Closers } from '../open/closers.js';
-import { openBucket } from '../open/open-bucket.js';
 import { openCache } from '../open/open-cache.js';
-import { type OpenedStores, openServedStores } from '../open/open-stores.js';
-import { newSharedNumbers, type Sharing } from '../threads/worker-services.js';
-import { openNodes } from './cluster.js';
+import { openThisNode } from '../open/this-node.js';
+import { newSharedNumbers } from '../threads/shared-numbers.js';
+import type { Sharing } from '../threads/worker-services.js';
 import { composeGateways, keepsKeyValues } from './gateways.js';
 import { composeFaces, type Faces } from './handlers.js';
 import { composeHealth, diskReporter } from './health.js';
-import { composeFiles, type FilesComposition } from './names.js';
-import { composeRetention, hasKeyRecords, type RetentionComposition } from './retention.js';
-import { composeScrubber } from './scrubber.js';
+import { composeFiles } from './names.js';
+import { composeRetention } from './retention.js';
 
 export interface ComposeDeps {
   readonly config: ServerConfig;
@@ -77,36 +69,29 @@ export async function compose(deps: ComposeDeps): Promise<Composition> {
 
 async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composition> {
   const { config, logger, clock, random, tracer, connections, workerSnapshots, lastWorkerDeathAt } = deps;
-  const common = { config, logger, clock, random, tracer };
   const serving = new ServingState();
-  const onWaiting = (peers: readonly string[]) => {
-    serving.awaited = peers;
-    deps.onWaiting(peers);
-  };
+  const common = { config, logger, clock, random, tracer, serving };
   const monitor = new HealthMonitor({ nodeId: config.nodeId, serving, clock });
   closers.add(() => monitor.close());
   const cache = openCache(common);
   const numbers = newSharedNumbers(cache?.leases);
-  // Steps before them ask these two, when all is put together or being closed.
-  let retention: RetentionComposition | undefined;
-  let files: FilesComposition | undefined;
 
-  // Blobs and metadata. Other nodes may ask before there are clients here.
-  const findHeld = async (some: readonly BlobHash[]) => (await retention?.retaining.findHeld(some)) ?? [];
-  const setReadOnly = diskReporter(monitor);
-  const { bucket } = config;
-  const {
-    store: own,
-    metadata,
-    knownMetadata,
-  }: OpenedStores = bucket === undefined
-    ? await openServedStores({ ...common, setReadOnly, onWaiting, quota: cache?.evictor })
-    : await openBucket({ ...common, setReadOnly, onWaiting, monitor, bucket, findHeld, use: cache?.use });
-  const { kv, members } = metadata;
-  closers.add(() => (retention?.retaining ?? own).close());
+  // The blobs and the metadata.
+  const voter = new DeleteVoter();
+  const storage = await openStorage({
+    ...{ ...common, monitor, cache, numbers, voter, setReadOnly: diskReporter(monitor) },
+    onWaiting(peers) {
+      serving.awaited = peers;
+      deps.onWaiting(peers);
+    },
+  });
+  const { metadata } = storage;
+  const { kv } = metadata;
+  closers.add(() => storage.store.close());
+  const stackClosers = closers.reserve();
   closers.add(() => metadata.close());
 
-  // Who may come in: people and other nodes.
+  // Accounts, and the keys that sign the tokens of users and nodes.
   const accounts = await openAccounts({
     ...{ kv, clock, random, logger, passwordCost },
     onExist: () => Atomics.store(numbers.accountsExist, 0, 1),
@@ -115,82 +100,71 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   });
   closers.add(() => accounts.close());
 
-  // The other nodes, and copies of blobs on them.
+  // The other nodes, and the backend. The node leaves its cluster only after replication has stopped.
   const keyTurn = () => Atomics.load(numbers.keyTurn, 0);
-  const nodes = await openNodes({ ...common, kv, signed: accounts.signed, keyTurn });
+  const nodes = await openThisNode({ ...common, kv, signed: accounts.signed, keyTurn });
   closers.add(() => nodes.close());
-  closers.add(() => files?.cluster.cluster.close());
-  const copies =
-    config.meta === 'level' || !(own instanceof LocalStore)
-      ? undefined
-      : await composeCopies({
-          ...{ ...common, kv, store: own, keyRecords: own.keyRecords, opened: nodes, members, findHeld },
-          leases: cache && new Leases(cache.leases),
-          pendingDeletesCount: numbers.sweeps,
-          onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
-        });
-  closers.add(() => copies?.close());
+  const clusterClosers = closers.reserve();
+  const backend = await storage.openBackend(nodes);
+  const { replication } = backend;
+  closers.add(() => replication?.close());
 
-  // What is counted, and what looks at old blobs.
+  // Scrubbing, health and metrics.
   const background = new BackgroundTime(clock);
-  const scrub = await composeScrubber({ ...common, background, store: own });
+  const scrub = await backend.openScrubber(background);
   closers.add(() => scrub?.scrubber.close());
-  const health = await composeHealth({
-    ...{ ...common, monitor, serving, own, metadata, nodes, copies, cache, scrub, lastWorkerDeathAt },
-  });
+  const health = await composeHealth({ ...common, monitor, backend, metadata, nodes, cache, scrub, lastWorkerDeathAt });
   const tokens = new TransportTokens({ clock, random, nodeId: Buffer.from(random.bytes(2)).readUInt16BE() });
   const metrics = createMetrics({
     connections,
     once: {
-      usage: () => own.usage(),
+      ...backend.metrics,
+      usage: () => backend.nodeStore.usage(),
       scrub: scrub && (() => scrub.scrubber.state),
-      difference: own instanceof BucketStore ? () => own.difference : undefined,
-      cacheReads: own instanceof BucketStore ? () => own.cacheReads : undefined,
       health: () => health.localReport(),
       isReadOnly: () => serving.reason !== undefined,
-      freeBytes: config.store === undefined ? async () => (await diskSpaceOf(config.data)).freeBytes : undefined,
       ignoredTokens: () => tokens.ignoredCount,
       workerDeaths: deps.workerDeaths,
       others: workerSnapshots,
     },
   });
 
-  // Which blobs stay.
-  const isReplicated = () => (bucket !== undefined && config.meta !== 'level') || copies?.isReplicated === true;
-  const scansAll = () => !isReplicated() || files?.cluster.member.turn !== undefined;
-  retention = await composeRetention({
-    ...{ ...common, background, kv, knownMetadata, own, nodes, copies, cache, numbers, closers, scansAll, monitor },
-  });
-  const { retaining, isShared } = retention;
+  // The store stack.
+  const refuseWrites = () =>
+    replication?.isReplicated ? nodes.nodes.refuseWritesOfAll() : nodes.nodes.refuseWrites(config.nodeId);
+  const base = { ...common, kv, backend, nodes, numbers, monitor, metrics, closers, refuseWrites };
+  const retention = await composeRetention({ ...base, background, cache });
+  const { store, retaining } = retention;
+  voter.attach(retaining);
+  stackClosers.add(() => retaining.close());
 
-  // Files, trees and streams, over all that lies below.
+  // Files, trees and streams, and this node's membership in the cluster. Among peers, the coordinator runs the full GC scans.
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes);
-  files = await composeFiles({
-    ...{ ...common, kv, budget, nodes, own, copies, closers, isReplicated, health, monitor },
-    store: new MeteredStore({ store: retaining, clock, observe: metrics.observeStore }),
-    retention: retaining,
-    refuseWrites() {
-      if (copies?.isReplicated) nodes.nodes.refuseWritesOfAll();
-      else nodes.nodes.refuseWrites(config.nodeId);
-    },
+  const files = await composeFiles({
+    ...{ ...base, budget, health, store, retention: retaining },
     connections: async () => connections() + connectionsIn(await workerSnapshots()),
   });
-  const { store, cluster, streams } = files;
+  const { cluster, streams } = files;
+  clusterClosers.add(() => cluster.cluster.close());
+  const retentionCalls = retention.startCollector(() => !backend.hasPeers() || cluster.member.turn !== undefined);
 
-  // What clients and other nodes talk to.
-  const gateways = hasKeyRecords(own)
-    ? composeGateways({
-        ...{ ...common, own, copies, store, kv, nodes: nodes.nodes, retention: retaining, isShared },
-        countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
-      })
-    : undefined;
-  closers.add(() => gateways?.close());
-  const faces = composeFaces({
-    ...{ ...common, serving, metrics, tokens, numbers, budget, own, metadata, accounts, nodes, copies, scrub },
-    ...{ retention, files, gateways, closers },
+  // The protocol handlers.
+  const { keyRecords } = backend;
+  const gateways =
+    keyRecords &&
+    composeGateways({
+      ...{ ...common, keyRecords, store, kv, nodes: nodes.nodes, retention: retaining },
+      isShared: () => backend.gc.twoPhaseDelete() !== undefined,
+      countLookup: (namespace, isHit) => metrics.observeLookup({ namespace, isHit }),
+    });
+  keyRecords?.cleaner?.start();
+  closers.add(() => keyRecords?.cleaner?.close());
+  const { http, shutdown, listenersFor, admit, verifyNode } = composeFaces({
+    ...{ ...base, tokens, budget, metadata, accounts, scrub },
+    ...{ retention, retentionCalls, files, gateways },
   });
 
-  // Readers and publishers go on at other nodes, and do not hold up the drain. The other nodes cannot reach this one any more.
+  // On a drain, readers and publishers of streams move to other nodes, and this node stops taking part in the cluster.
   const leaveWhenDraining = () => {
     if (serving.status !== 'draining') {
       serving.changed.addEventListener('abort', leaveWhenDraining);
@@ -202,23 +176,16 @@ async function composeWith(deps: ComposeDeps, closers: Closers): Promise<Composi
   leaveWhenDraining();
   scrub?.scrubber.start();
 
-  const { http, shutdown, listenersFor, admit, verifyNode } = faces;
-  const sharedCopies = copies && {
-    ...{ own: copies.own, addWriter: copies.addWriter, spread: copies.spread, kv },
-    nodeToken: () => nodes.token.text(),
-  };
   return {
     ...{ accounts, serving, http, shutdown, listenersFor },
-    sharing:
-      own instanceof LocalStore
-        ? {
-            ...{ store: own, retaining, numbers, maintenance: cluster.cluster, files: files.files },
-            ...{ authorizer: accounts.authorizer, admit, verifyNode, copies: sharedCopies },
-          }
-        : undefined,
+    sharing: backend.disk && {
+      ...{ store: backend.disk, retaining, numbers, maintenance: cluster.cluster, files: files.files },
+      ...{ authorizer: accounts.authorizer, admit, verifyNode },
+      cluster: replication && { replication, kv, nodeToken: () => nodes.token.text() },
+    },
     async join(url) {
-      await cluster.join(url, [...(copies?.capabilities ?? []), keepsKeyValues]);
-      await copies?.start(cluster.member);
+      await cluster.join(url, [...(replication?.capabilities ?? []), keepsKeyValues]);
+      await replication?.start(cluster.member);
     },
     close: () => closers.close(),
   };

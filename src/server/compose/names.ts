@@ -1,7 +1,6 @@
 // Puts together what is built on the metadata: the cluster of this one machine, files, the file API over both, and the names
 // of trees.
 
-import { freemem } from 'node:os';
 import { join } from 'node:path';
 import type { Route } from '../../api/http/router.js';
 import { startPageRoutes } from '../../api/http/start-page.js';
@@ -12,12 +11,10 @@ import { streamEvent } from '../../api/rpc/events/event-source.js';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
-import { limits } from '../../base/limits.js';
 import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Random } from '../../base/random.js';
 import type { StagingArea } from '../../base/staging.js';
 import type { ClusterHealthSource } from '../../cluster/cluster.js';
-import { MaintenanceStore } from '../../cluster/maintenance-store.js';
 import { nodeFileSystem } from '../../lib/log/node-file-system.js';
 import { FollowedRows } from '../../meta/followed-rows.js';
 import type { KvStore } from '../../meta/kv.js';
@@ -31,7 +28,7 @@ import { TreeNames } from '../../names/tree/tree-names.js';
 import { StagingFiles } from '../../store/cas/files/staging-files.js';
 import { MemoryStaging } from '../../store/cas/memory-staging.js';
 import type { Retention } from '../../store/gc/retaining-store.js';
-import type { Replication } from '../backend/replication.js';
+import type { Backend } from '../backend/backend.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { readDocument } from '../documents.js';
@@ -46,7 +43,7 @@ import { nodeStats } from './node-stats.js';
 export interface FilesDeps {
   readonly config: Pick<
     ServerConfig,
-    'data' | 'store' | 'bucket' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
+    'data' | 'store' | 'cache' | 'chunking' | 'nodeId' | 'role' | 'zone' | 'meta' | 'ui'
   >;
   readonly logger: ReturnType<typeof createLogger>;
   readonly store: BlobStore;
@@ -56,25 +53,18 @@ export interface FilesDeps {
   readonly random: Random;
   readonly budget: ByteBudget;
   readonly nodes: OpenedNodes;
-  /** This node's own store. */
-  readonly own: Pick<BlobStore, 'usage'>;
-  /** Undefined where the metadata is not shared. */
-  readonly copies: Pick<Replication, 'rebalancing' | 'keepers' | 'mend' | 'locate'> | undefined;
+  readonly backend: Backend;
   /** Fails while what is new is not taken. */
   refuseWrites(): void;
   /** Connections of clients, of all threads. */
   connections(): Promise<number>;
   readonly health: ClusterHealthSource;
   readonly monitor: Pick<HealthMonitor, 'add'>;
-  /** Whether other nodes have the same blobs. */
-  isReplicated(): boolean;
   /** Closes what is opened here. */
   readonly closers: Closers;
 }
 
 export interface FilesComposition {
-  /** Takes nothing new while the node is in maintenance. */
-  readonly store: BlobStore;
   readonly cluster: ClusterComposition;
   readonly files: FileService;
   readonly treeNames: TreeNames;
@@ -84,32 +74,12 @@ export interface FilesComposition {
 }
 
 export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
-  const {
-    config,
-    logger,
-    retention,
-    kv,
-    clock,
-    random,
-    budget,
-    nodes: opened,
-    connections,
-    health,
-    monitor,
-    own,
-    refuseWrites,
-    isReplicated,
-    closers,
-  } = deps;
+  const { config, logger, store, retention, kv, clock, random, budget, backend, closers } = deps;
+  const { nodes: opened, connections, health } = deps;
   const staging = await openStaging(config);
-  const store = new MaintenanceStore(deps.store, { refuseWrites });
   const catalog = new FileCatalog({ store, retention, kv, clock, random });
   const fileDeps = { store, retention, kv, clock, random, budget, chunking: config.chunking, catalog };
   const files = new FileService(fileDeps);
-  const freeBytes = async () => {
-    if (config.bucket !== undefined) return limits.bucketCapacityBytes;
-    return config.store === undefined ? (await diskSpaceOf(config.data)).freeBytes : freemem();
-  };
   const streams = new LiveStreams({
     ...{ store, retention, kv, clock, random, nodeId: config.nodeId },
     rows: await FollowedRows.open({
@@ -124,16 +94,20 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
   });
   closers.add(() => streams.close());
   const cluster = await composeCluster({
-    ...{ config, opened, logger, store, kv, clock, random, health, monitor, refuseWrites },
-    ...{ rebalancing: deps.copies?.rebalancing, keepers: deps.copies?.keepers, mend: deps.copies?.mend },
-    locate: deps.copies?.locate,
-    stats: nodeStats({ store: own, freeBytes, bytesMax: config.cache?.bytesMax, connections, streams }),
+    ...{ ...deps, opened, replication: backend.replication },
+    stats: nodeStats({
+      store: backend.nodeStore,
+      freeBytes: backend.freeBytes,
+      bytesMax: config.cache?.bytesMax,
+      connections,
+      streams,
+    }),
     chunkCount: async () => (await files.counts()).chunks,
   });
   const uploads = new UploadSessions({
     ...fileDeps,
     staging,
-    isShared: isReplicated,
+    isShared: backend.hasPeers,
     report: (err) => logger.warn({ err }, 'upload sessions that have expired were not swept'),
   });
   closers.add(() => uploads.close());
@@ -141,7 +115,6 @@ export async function composeFiles(deps: FilesDeps): Promise<FilesComposition> {
   uploads.startSweeping();
   streams.startSweeping();
   return {
-    store,
     cluster,
     files,
     treeNames: new TreeNames({ store, retention, kv, clock, random }),

@@ -1,39 +1,42 @@
-// Puts together what decides which blobs stay: all that needs them, here and on other servers, and what collects parts that nothing
-// needs. A cache also lets go of the blobs that were used least lately.
+// Builds the main thread's store stack, and around it everything that decides which blobs stay: GC roots, holds, the
+// collector, and in a cache the evictor.
 
+import type { Metrics } from '../../api/metrics/metrics.js';
 import type { RetentionDeps as RetentionCalls } from '../../api/rpc/services/retention-service.js';
-import { BatchingStore } from '../../base/batching-store.js';
+import type { BackgroundTime } from '../../base/async/background-time.js';
+import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
+import type { KvStore } from '../../meta/kv.js';
 import { Pins } from '../../names/pin/pins.js';
 import { mergeNotes } from '../../names/reference/merge-key-records.js';
-import { ReferencedBlobs, withReferences } from '../../names/reference/referenced-blobs.js';
+import { withReferences } from '../../names/reference/referenced-blobs.js';
 import { UnclassifiedBlobs } from '../../names/reference/unclassified-blobs.js';
-import { BucketStore } from '../../store/bucket/bucket-store.js';
-import { LocalStore } from '../../store/cas/local-store.js';
+import { Collector } from '../../store/gc/collector.js';
 import { Holds } from '../../store/gc/holds.js';
 import { Reachability } from '../../store/gc/reachability.js';
 import { RetainingStore } from '../../store/gc/retaining-store.js';
 import type { Referrer } from '../../store/gc/root.js';
 import { UsageMeter } from '../../store/gc/usage.js';
-import type { Replication } from '../backend/replication.js';
+import type { Backend } from '../backend/backend.js';
 import { dataKinds } from '../data-kinds.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
 import { collectionCheck, metadataTrustCheck, unclassifiedCheck } from '../health/retention-checks.js';
 import type { Closers } from '../open/closers.js';
 import type { OpenedNodes } from '../open/follow-nodes.js';
-import { type Cache, type CacheDeps, evictedBucket, promising } from '../open/open-cache.js';
-import type { SharedNumbers } from '../threads/worker-services.js';
-import { type CollectorComposition, composeCollector, composeMetadataGuard } from './collector.js';
+import type { Cache, CacheDeps } from '../open/open-cache.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
+import { composeMetadataGuard } from './collector.js';
+import { storeStack } from './store-stack.js';
 
-export interface RetentionDeps
-  extends CacheDeps,
-    Pick<CollectorComposition, 'background' | 'kv' | 'knownMetadata' | 'scansAll'> {
-  /** This server's own, or that of its bucket. */
-  readonly own: BlobStore;
-  /** Undefined where other servers keep nothing for this one. */
-  readonly copies: Replication | undefined;
+export interface RetentionDeps extends CacheDeps {
+  readonly backend: Backend;
+  readonly kv: KvStore;
+  readonly background: BackgroundTime;
+  readonly metrics: Metrics;
+  /** Throws during maintenance. */
+  refuseWrites(): void;
   readonly nodes: Pick<OpenedNodes, 'rows'>;
   readonly cache: Cache | undefined;
   readonly numbers: SharedNumbers;
@@ -43,107 +46,101 @@ export interface RetentionDeps
 }
 
 export interface RetentionComposition {
-  /** The blobs as clients see them: those that something needs are not deleted. */
+  /** The top of the store stack. */
+  readonly store: BlobStore;
+  /** The stack's delete guard, which also commits GC roots. */
   readonly retaining: RetainingStore;
   readonly holds: Holds;
-  /** Whether other servers delete blobs of this store, too. */
-  isShared(): boolean;
-  /** What RetentionService works on. */
-  readonly calls: RetentionCalls;
+  /** Starts the collector, and returns what RetentionService calls. Only a server for which `scansAll` holds runs full scans. */
+  startCollector(scansAll: () => boolean): RetentionCalls;
 }
 
 const unclassifiedAdvice =
   'blobs that Cairn 0.2.0 stored under their SHA-256 may be git-lfs objects, and stay until `cairn gc --evict-unclassified`';
 
-/** Whether there are notes beside the blobs. A store that the caller has handed in has none. */
-export function hasKeyRecords(store: BlobStore): store is LocalStore | BucketStore {
-  return store instanceof LocalStore || store instanceof BucketStore;
-}
-
 export async function composeRetention(deps: RetentionDeps): Promise<RetentionComposition> {
-  const { kv, clock, own, copies, cache, numbers, closers } = deps;
-  const blobs = copies?.store ?? new BatchingStore(own);
+  const { config, logger, kv, clock, backend, cache, numbers, monitor } = deps;
+  const { blobs, keyRecords, gc } = backend;
+  const closers = deps.closers.reserve();
+
   const kinds = dataKinds.roots({ store: blobs, kv });
   const byMetadata = new Reachability({ kv, clock, kinds });
   // A restore of etcd, also under running servers, interrupts the watch of these rows.
   const { rows } = deps.nodes;
-  if (deps.config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
-  const referenced = copies?.referenced ?? (hasKeyRecords(own) ? new ReferencedBlobs(own.keyRecords) : undefined);
-  const needed = referenced === undefined ? byMetadata : withReferences(byMetadata, referenced);
-  // Also a node without gateways must not collect the values of keys on other nodes.
-  const findReferenced = async (some: readonly BlobHash[]) => {
-    const found = copies?.isReplicated ? copies.clusterNotes.replicated.findReferences(some) : referenced?.find(some);
-    return ((await found) ?? []).map(({ blob }) => blob);
-  };
-  const shared = () => (own instanceof BucketStore ? own : copies?.isReplicated ? copies.sweeps : undefined);
-  const guard = await composeMetadataGuard({
-    ...deps,
-    refuseForgetful() {
-      if (own instanceof BucketStore) own.refuseForgetful();
-    },
-  });
-  const distrust = async (isAsked = false) => {
-    // On a bucket, a rebuild may have withdrawn the trust, or another node may have been told to restore it.
-    if (guard.refusal !== undefined || (isAsked && own instanceof BucketStore)) await guard.verify().catch(() => {});
+  if (config.meta === 'etcd') closers.add(rows.onChange(() => rows.isCurrent || byMetadata.forget()));
+  const needed = keyRecords === undefined ? byMetadata : withReferences(byMetadata, keyRecords.referenced);
+  const findReferenced = async (candidates: readonly BlobHash[]) =>
+    ((await keyRecords?.referencedAnywhere.find(candidates)) ?? []).map(({ blob }) => blob);
+
+  const guard = await composeMetadataGuard(deps);
+  const distrust = async (isHealthCheck = false) => {
+    // On a bucket, another server may have withdrawn or restored the trust.
+    if (guard.refusal !== undefined || (isHealthCheck && gc.inventory)) await guard.verify().catch(() => {});
     return guard.refusal;
   };
-  deps.monitor.add(metadataTrustCheck(distrust));
-  const release = (need: Referrer) => collector.release(need);
-  const holds = new Holds(numbers.holds, release);
-  const retaining = new RetainingStore({
-    ...{ store: promising(blobs, numbers), needed, findReferenced, holds, clock, kv, shared },
-    onReleased: release,
-    distrust,
+  monitor.add(metadataTrustCheck(distrust));
+
+  const released = new Listeners<[Referrer]>();
+  const onReleased = (referrer: Referrer) => released.emit(referrer);
+  const holds = new Holds(numbers.holds, onReleased);
+  const { store, guard: retaining } = storeStack({
+    ...{ ...deps, backend: blobs },
+    guardDeletes: (store) =>
+      new RetainingStore({
+        ...{ store, needed, findReferenced, holds, clock, kv, onReleased, distrust },
+        shared: gc.twoPhaseDelete,
+      }),
   });
-  const listNotes: RetentionCalls['listNotes'] = async (after, limit) => {
-    if (copies?.isReplicated) return copies.clusterNotes.groups.list(after);
-    return hasKeyRecords(own) && own.keyRecords.count > 0 ? own.keyRecords.list(after, limit) : [];
-  };
+
+  const listNotes: RetentionCalls['listNotes'] = async (after, limit) => keyRecords?.list(after, limit) ?? [];
   const unclassified = new UnclassifiedBlobs({ kv, clock, listNotes, leaseSeconds: cache?.leases.seconds ?? 0 });
-  const referrersOf = async (blob: BlobHash) => {
-    const root = await retaining.referrersOf(blob);
-    if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
-    return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
-  };
-  // What the last process has promised is known before anything is collected.
-  if (cache !== undefined && hasKeyRecords(own)) {
+  // The cache loads the leases of the previous process before the collector can delete anything.
+  if (cache !== undefined && gc.evicted !== undefined) {
     await cache.start({
-      ...{ store: own instanceof BucketStore ? evictedBucket(own) : own, retaining },
+      ...{ store: gc.evicted, retaining },
       protectedBlobs: () => guard.verify().then(() => unclassified.find()),
-      evictCollectable: async (some) =>
-        some.length === 0 ? [] : retaining.sweep(await findReferenced(some), { evicts: true }),
+      evictCollectable: async (candidates) =>
+        candidates.length === 0 ? [] : retaining.sweep(await findReferenced(candidates), { evicts: true }),
       obstacle: () => guard.refusal?.message ?? (unclassified.bytes > 0 ? unclassifiedAdvice : undefined),
     });
     closers.add(() => cache.close());
-    deps.monitor.add(unclassifiedCheck(unclassified, cache.evictor));
+    monitor.add(unclassifiedCheck(unclassified, cache.evictor));
   }
-  const isSuspended = () => guard.refusal !== undefined || (own instanceof BucketStore && own.isForgetful);
-  const collector = composeCollector(
-    { ...deps, store: blobs, listCandidates: copies?.listCandidates, retaining, isSuspended },
-    guard,
-  );
-  deps.monitor.add(collectionCheck(collector));
-  closers.add(() => collector.close());
-  return {
-    retaining,
-    holds,
-    isShared: () => shared() !== undefined,
-    calls: {
-      collector,
-      pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
-      usage: new UsageMeter({ kv, store: blobs, kinds }),
-      ...{ referrersOf, listNotes, unclassified },
-      async writeNotes(keyRecords) {
-        if (!hasKeyRecords(own)) throw new CairnError('failed_precondition', 'the store of this server keeps no notes');
-        await mergeNotes(copies?.isReplicated ? copies.clusterNotes.replicated : own.keyRecords, keyRecords);
-      },
-      checkMetadata: () => guard.verify(),
-      async beginHold(ofAll) {
-        const ends = [holds.begin(ofAll), await copies?.shareHold()];
-        return () => {
-          for (const end of ends) end?.();
-        };
-      },
+
+  const calls: Omit<RetentionCalls, 'collector'> = {
+    ...{ listNotes, unclassified },
+    pins: new Pins({ store: blobs, retention: retaining, kv, clock }),
+    usage: new UsageMeter({ kv, store: blobs, kinds }),
+    async referrersOf(blob) {
+      const root = await retaining.referrersOf(blob);
+      if (root !== undefined || cache === undefined || !(await unclassified.find()).has(blob)) return root;
+      return 'a SHA-256 alias of Cairn 0.2.0, which may name a git-lfs object';
+    },
+    async writeNotes(records) {
+      if (keyRecords === undefined) throw new CairnError('failed_precondition', 'this store has no key records');
+      await mergeNotes(keyRecords, records);
+    },
+    checkMetadata: () => guard.verify(),
+    async beginHold(ofAll) {
+      const ends = [holds.begin(ofAll), await backend.replication?.shareHold()];
+      return () => {
+        for (const end of ends) end?.();
+      };
     },
   };
+
+  const startCollector = (scansAll: () => boolean) => {
+    const collector = new Collector({
+      ...{ ...deps, store: blobs, listCandidates: gc.listCandidates, retaining, scansAll, witness: guard },
+      isSuspended: () => guard.refusal !== undefined || gc.inventory?.isForgetful === true,
+      onCollected: (collected) => logger.info(collected, 'garbage collection deleted unreferenced blobs'),
+      onFailed: (err) => logger.warn({ err }, 'garbage collection failed'),
+    });
+    released.add((referrer) => collector.release(referrer));
+    collector.start();
+    monitor.add(collectionCheck(collector));
+    closers.add(() => collector.close());
+    return { ...calls, collector };
+  };
+  return { store, retaining, holds, startCollector };
 }

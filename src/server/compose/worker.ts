@@ -5,7 +5,7 @@ import { setMaxListeners } from 'node:events';
 import { AnonymousRequests } from '../../api/auth/anonymous-requests.js';
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import { NodeAuthorizer } from '../../api/auth/node-tokens.js';
-import { everybody, type Principal } from '../../api/auth/principal.js';
+import { everybody } from '../../api/auth/principal.js';
 import { type Readmit, RevocationWatch } from '../../api/auth/revocation-watch.js';
 import { TokenCache } from '../../api/auth/token-cache.js';
 import { callIds, callLogger, observeAll, slowCallLogger } from '../../api/common/call-log.js';
@@ -38,20 +38,19 @@ import { limits } from '../../base/limits.js';
 import { TurnBudget } from '../../base/node/turn-budget.js';
 import type { Random } from '../../base/random.js';
 import type { CallTracer } from '../../lib/trace/call-tracer.js';
-import { MeteredStore } from '../../store/cas/metered-store.js';
 import { Outboards } from '../../store/cas/outboards/outboards.js';
 import type { SharedStore } from '../../store/cas/shared-store.js';
 import { UnreplicatedStore } from '../../store/replicated/unreplicated-store.js';
-import type { WorkerCopiesDeps } from '../backend/worker-replication.js';
+import type { WorkerReplication, WorkerReplicationDeps } from '../backend/worker-replication.js';
 import type { ListenAddress, ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
 import { guardsFor } from '../config/origin-checks.js';
-import { keptUntil, promising } from '../open/open-cache.js';
-import type { ThreadLink } from '../threads/channel.js';
-import { linkedFiles } from '../threads/file-proxy.js';
+import { filesProxy } from '../threads/file-proxy.js';
 import type { Forwarder } from '../threads/forwarder.js';
-import type { AskedAdmission, BudgetShares, SharedNumbers } from '../threads/worker-services.js';
+import type { BudgetShares, SharedNumbers } from '../threads/shared-numbers.js';
+import type { WorkerChannel } from '../threads/worker-services.js';
 import { gatewayReading } from './gateways.js';
+import { DelegatedDeletes, keptUntil, storeStack } from './store-stack.js';
 
 export type WorkerConfig = Pick<
   ServerConfig,
@@ -73,7 +72,7 @@ export type WorkerConfig = Pick<
   | 'nodeId'
 > & {
   /** Undefined for a node that keeps no copies for others. */
-  readonly cluster: WorkerCopiesDeps['config'] | undefined;
+  readonly cluster: WorkerReplicationDeps['config'] | undefined;
 };
 
 export interface ComposeWorkerDeps {
@@ -86,7 +85,7 @@ export interface ComposeWorkerDeps {
   readonly outboards: Outboards;
   readonly numbers: SharedNumbers;
   readonly shares: BudgetShares;
-  readonly owner: ThreadLink;
+  readonly channel: WorkerChannel;
   readonly logger: ReturnType<typeof createLogger>;
   readonly clock: Clock;
   readonly random: Random;
@@ -102,7 +101,7 @@ export interface WorkerComposition {
   /** Resolves when nothing is written any more that requests have begun. */
   settled(): Promise<void>;
   /** To be called once, with the blobs of the whole cluster. Until then the owner answers what is asked of them. */
-  useCopies(store: BlobStore): void;
+  useReplication(replication: WorkerReplication): void;
   listenersFor(
     address: ListenAddress,
     forwarder: Forwarder,
@@ -116,7 +115,7 @@ interface Answerers {
 }
 
 export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
-  const { config, name, outboards, numbers, shares, owner, logger, clock, random, tracer, connections } = deps;
+  const { config, name, outboards, numbers, shares, channel, logger, clock, random, tracer, connections } = deps;
   const serving = new ServingState();
   const metrics = createMetrics({ connections });
   const shutdown = new AbortController();
@@ -133,12 +132,13 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const budget = new ByteBudget(limits.streamBudgetBytes, numbers.budgetBytes, shares.budgetBytes);
   const anonymous = new AnonymousRequests();
   const hasAccounts = () => Atomics.load(numbers.accountsExist, 0) !== 0;
+  const auth = channel.proxy('auth');
   const readmit: Readmit = async (principal, need) => {
-    if (hasAccounts()) await owner.ask('readmit', { principal, need });
+    if (hasAccounts()) await auth.readmit(principal, need);
   };
   const revocations = new RevocationWatch(clock, readmit);
   const tokenCache = new TokenCache({
-    admit: (caller, need) => owner.ask<Principal>('pass', { caller, need }),
+    admit: auth.admit,
     generation: () => Atomics.load(numbers.credentialGeneration, 0),
     clock,
   });
@@ -151,21 +151,24 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const laneDeps = {
     ...{ clock, budget, logger, serving, anonymous, nextCallId, onCall },
     keptUntil: keptUntil(clock, numbers.leases),
-    admit: ownersAdmission(owner, hasAccounts, config.transportTokens),
+    admit: mainThreadAdmission(channel, hasAccounts, config.transportTokens),
     shutdown: shutdown.signal,
     negotiateConcurrency: config.negotiateConcurrency,
     lookups: new TurnBudget(limits.lookupSliceCountMax),
     messageBudget: new ByteBudget(limits.messageBudgetBytes, numbers.messageBytes, shares.messageBytes),
   };
-  const observed = (blobs: BlobStore) =>
-    new MeteredStore({ store: promising(blobs, numbers), clock, observe: metrics.observeStore });
+  const stackOver = (backend: BlobStore, refuseWrites?: () => void) =>
+    storeStack({
+      ...{ backend, numbers, clock, metrics, refuseWrites },
+      guardDeletes: (store) => new DelegatedDeletes(store, deps.store),
+    }).store;
   const answerersOver = (
     store: BlobStore,
     outboards: Outboards,
     gatewayMethods: readonly LaneMethod[] = [],
   ): Answerers => {
     const over = { ...laneDeps, store, outboards };
-    const files = linkedFiles(owner, { store, budget, clock });
+    const files = filesProxy(channel.proxy('files'), { store, budget, clock });
     const apiRoutes = routerRows([fileContentRoute({ files, random }), fileUploadRoute({ files })]);
     return {
       lane: new FastPath({ ...over, watchRevocation: authorizer.watch }, [...ownMethods(over), ...gatewayMethods]),
@@ -173,11 +176,12 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     };
   };
   const isReplicated = () => Atomics.load(numbers.isReplicated, 0) !== 0;
-  const store = observed(
+  const store = stackOver(
     new UnreplicatedStore({
       ...{ store: deps.store, isReplicated },
       others: {
-        spread: (written, { collectable, signal } = {}) => owner.ask('spread', { written, collectable }, signal),
+        spread: (written, { collectable, signal } = {}) =>
+          channel.proxy('cluster').spread(written, { collectable }, signal),
         delete: (...blobs) => deps.store.delete(...blobs),
       },
     }),
@@ -190,7 +194,7 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
   const { http } = alone;
   let together: Answerers | undefined;
   const nodeAuthorizer = new NodeAuthorizer({
-    verify: (token) => owner.ask('verifyNode', token),
+    verify: auth.verifyNode,
     keyTurn: () => Atomics.load(numbers.keyTurn, 0),
     clock,
   });
@@ -210,8 +214,8 @@ export function composeWorker(deps: ComposeWorkerDeps): WorkerComposition {
     async settled() {
       await Promise.all([alone.http.settled(), together?.http.settled()]);
     },
-    useCopies(store) {
-      together = answerersOver(observed(store), new Outboards(store));
+    useReplication({ blobs, refuseWrites }) {
+      together = answerersOver(stackOver(blobs, refuseWrites), new Outboards(blobs));
     },
     listenersFor({ face, host }, forwarder) {
       const hasLane = face !== 'http' && config.lane;
@@ -264,8 +268,8 @@ const tokenHeaders = ['authorization', 'x-cairn-transport-token'];
  * Asks the owner, which has the tokens and the accounts, unless the answer is known. Without accounts, and with optional tokens,
  * every call is admitted, and the owner only has to count a token the first time that a session presents it.
  */
-function ownersAdmission(
-  owner: ThreadLink,
+function mainThreadAdmission(
+  channel: WorkerChannel,
   hasAccounts: () => boolean,
   transportTokens: ServerConfig['transportTokens'],
 ): Admission {
@@ -278,7 +282,7 @@ function ownersAdmission(
       state = { id, seen: new Set() };
       sessions.set(session, state);
       (session as { once?(event: 'close', listener: () => void): void }).once?.('close', () =>
-        owner.tell('sessionEnded', id),
+        channel.notifier('auth').sessionEnded(id),
       );
     }
     return state;
@@ -294,10 +298,12 @@ function ownersAdmission(
       const value = header.get(name);
       if (value !== null) headers[name] = value;
     }
-    const question: AskedAdmission = { method, headers, caller, session: state?.id };
-    return owner.ask<Principal>('admit', question).then((principal) => {
-      if (state !== undefined && state.seen.size < limits.tokensPerSessionCountMax) state.seen.add(presented);
-      return principal;
-    });
+    return channel
+      .proxy('auth')
+      .admitCall(method, headers, caller, state?.id)
+      .then((principal) => {
+        if (state !== undefined && state.seen.size < limits.tokensPerSessionCountMax) state.seen.add(presented);
+        return principal;
+      });
   };
 }

@@ -8,6 +8,13 @@ export class Closers {
     this.#steps.push(close);
   }
 
+  /** Reserves this position in the order for something that is opened later. */
+  reserve(): Closers {
+    const later = new Closers();
+    this.add(() => later.close());
+    return later;
+  }
+
   /** Rejects with the first failure when everything has been closed. Closes nothing twice. */
   async close(): Promise<void> {
     const failures: unknown[] = [];

@@ -15,6 +15,7 @@ import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
 import { openBucketStore } from '../../store/bucket/open-bucket-store.js';
 import { levelIndexHome } from '../../store/cas/rows/level-index.js';
 import { openStoreFile } from '../../store/cas/store-file.js';
+import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import { areBlobsOnNodes } from '../../store/replicated/placement/lost-store.js';
 import type { BucketConfig } from '../config/config.js';
 import type { HealthMonitor } from '../health/health-monitor.js';
@@ -22,8 +23,8 @@ import { watchBucket } from '../health/watched-bucket.js';
 import { Closers } from './closers.js';
 import { bucketDirectory } from './data-directory.js';
 import { knownMetadataObject } from './known-metadata-object.js';
-import { openMetadata } from './open-metadata.js';
-import type { OpenedStores, OpenStoresDeps } from './open-stores.js';
+import { type OpenedMetadata, openMetadata } from './open-metadata.js';
+import type { OpenStoresDeps } from './open-stores.js';
 import { refuseBackups } from './saved-metadata.js';
 import { tracedObjects } from './traced-engines.js';
 
@@ -41,8 +42,10 @@ export interface OpenBucketDeps extends Omit<OpenStoresDeps, 'quota'> {
   readonly takesBucket?: boolean;
 }
 
-export interface OpenedBucket extends Required<OpenedStores> {
+export interface OpenedBucket {
   readonly store: BucketStore;
+  readonly metadata: OpenedMetadata;
+  readonly knownMetadata: KnownMetadataStorage;
 }
 
 /** Closing the metadata closes the store first. */

@@ -1,16 +1,12 @@
 // Puts together what makes the store a cache: promises of how long blobs stay, and the eviction of those used least lately.
 
-import type { BlobStore } from '../../base/blob-store.js';
 import type { Clock } from '../../base/clock.js';
 import type { Random } from '../../base/random.js';
-import type { BucketStore } from '../../store/bucket/bucket-store.js';
 import type { BlobUse } from '../../store/bucket/delete/blob-use.js';
-import { type EvictedStore, Evictor } from '../../store/gc/evictor.js';
+import { Evictor } from '../../store/gc/evictor.js';
 import { Leases, type SharedLeases, shareLeases } from '../../store/gc/leases.js';
-import { LeasingStore } from '../../store/gc/leasing-store.js';
 import type { ServerConfig } from '../config/config.js';
 import type { createLogger } from '../config/logger.js';
-import type { SharedNumbers } from '../threads/worker-services.js';
 import { BucketUse } from './bucket-leases.js';
 import { savePromises, takePromises } from './leases-file.js';
 
@@ -59,29 +55,5 @@ export function openCache({ config, logger, clock, random }: CacheDeps): Cache |
         logger.warn({ err }, 'the next start evicts nothing for a while'),
       );
     },
-  };
-}
-
-/** The store as one asks it who relies on the answers. */
-export function promising(store: BlobStore, { leases, holds }: Pick<SharedNumbers, 'leases' | 'holds'>): BlobStore {
-  return new LeasingStore({ store, leases: leases && new Leases(leases), holds });
-}
-
-/** Until when blobs stay that somebody finds now, in milliseconds of Unix time. Undefined where they stay until they are deleted. */
-export function keptUntil(clock: Clock, leases: SharedLeases | undefined): (() => number) | undefined {
-  return leases && (() => clock.now() + 1000 * leases.seconds);
-}
-
-/** A bucket, of which one server lets blobs go for all. It takes up what its blobs do, since small objects are packed again by themselves. */
-export function evictedBucket(store: BucketStore): EvictedStore {
-  return {
-    list: (options) => store.list(options),
-    get liveBytes() {
-      return store.bytesToWatch;
-    },
-    deadBytes: () => 0,
-    // Nothing goes without the consent of the others, so that no store is told to evict by itself.
-    evict: async (hashes) => hashes.map(() => false),
-    async compact() {},
   };
 }

@@ -9,10 +9,9 @@ import { diskSpaceOf } from '../../base/node/disk-space.js';
 import type { Quota } from '../../base/quota.js';
 import type { Tracer } from '../../base/tracer.js';
 import { refuseWithoutBucket } from '../../store/bucket/format/store-id.js';
-import { LocalStore } from '../../store/cas/local-store.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
 import type { IndexHome } from '../../store/cas/rows/index-db.js';
 import { lateIndexHome } from '../../store/cas/rows/late-index.js';
-import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
 import type { ServerConfig } from '../config/config.js';
 import { type DataDirectoryDeps, openDataDirectory } from './data-directory.js';
 import { trackProgress } from './metadata-progress.js';
@@ -29,18 +28,15 @@ export interface OpenStoresDeps extends Pick<DataDirectoryDeps, 'logger' | 'cloc
 }
 
 export interface OpenedStores {
-  readonly store: BlobStore;
+  readonly store: LocalStore;
   readonly metadata: OpenedMetadata;
-  /** Where it is remembered which metadata belongs to the blobs, if not in the data directory. */
-  readonly knownMetadata?: KnownMetadataStorage;
 }
 
 /** For a server: refuses a half-restored directory, and notices metadata that has gone back in time. */
 export async function openServedStores(deps: OpenStoresDeps): Promise<OpenedStores> {
   const { config, logger } = deps;
-  if (config.store === undefined) await refuseUnfinishedRestore(config.data);
+  await refuseUnfinishedRestore(config.data);
   const opened = await openStores(deps);
-  if (config.store !== undefined) return opened;
   const onFailed = (err: unknown) => logger.warn({ err }, 'the revision of the metadata was not recorded');
   try {
     return { ...opened, metadata: await trackProgress(config.data, opened.metadata, onFailed) };
@@ -64,25 +60,32 @@ export async function openStores(deps: OpenStoresDeps): Promise<OpenedStores> {
 }
 
 async function open(deps: OpenStoresDeps, adaptIndex?: (home: IndexHome) => IndexHome): Promise<OpenedStores> {
-  const { config, logger, clock, random, tracer, quota, fs, setReadOnly } = deps;
-  const store =
-    config.store ??
-    (await openDataDirectory({
-      ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
-      onSyncFailure: () => setReadOnly('store', 'storage'),
-      onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
-    }));
+  const { config, logger, clock, random, quota, fs, setReadOnly } = deps;
+  const store = await openDataDirectory({
+    ...{ config, logger, clock, random, quota, fs, ...(adaptIndex && { adaptIndex }) },
+    onSyncFailure: () => setReadOnly('store', 'storage'),
+    onFull: (isFull) => setReadOnly('disk', isFull ? 'no_space' : undefined),
+  });
+  return { store, metadata: await openMetadataFor(store, deps, () => store.makeSpace()) };
+}
+
+/** Opens the metadata of a store that is not a bucket. Closes the store if that fails. */
+export async function openMetadataFor(
+  store: BlobStore,
+  deps: OpenStoresDeps,
+  makeSpace?: () => Promise<void>,
+): Promise<OpenedMetadata> {
+  const { config, logger, clock, tracer, onWaiting, setReadOnly } = deps;
   try {
     const metadata = await openMetadata({
-      ...{ config, logger, clock, tracer, onWaiting: deps.onWaiting },
-      makeSpace: store instanceof LocalStore ? () => store.makeSpace() : undefined,
+      ...{ config, logger, clock, tracer, onWaiting, makeSpace },
       setReadOnly: (...why) => setReadOnly('metadata', ...why),
     });
     await refuseWithoutBucket(metadata.kv).catch(async (error) => {
       await metadata.close();
       throw error;
     });
-    return { store, metadata };
+    return metadata;
   } catch (error) {
     await store.close();
     throw error;

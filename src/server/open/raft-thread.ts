@@ -1,24 +1,16 @@
 // A node of a Raft group in a thread of its own, as the rest of the server uses it: the metadata, and the group's members.
 
 import { Worker } from 'node:worker_threads';
-import type { ErrorCode } from '../../base/errors.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { Members } from '../../meta/raft/members.js';
 import type { createLogger } from '../config/logger.js';
-import { ThreadLink } from '../threads/channel.js';
-import { linkedKv } from '../threads/kv-proxy.js';
-import { linkedMembers } from '../threads/member-proxy.js';
-import type { RaftWorkerData } from './raft-worker.js';
+import { Channel } from '../threads/channel.js';
+import { kvProxy } from '../threads/kv-proxy.js';
+import type { RaftFailure, RaftHostServices, RaftServices, RaftWorkerData } from './raft-worker.js';
 
 export interface RaftThread {
   readonly kv: KvStore;
   readonly members: Members;
-}
-
-/** `conflict` if the logs of two members have diverged. Other codes tell of this node's disk. */
-interface RaftFailure {
-  readonly code: ErrorCode;
-  readonly message: string;
 }
 
 export interface RaftThreadDeps {
@@ -49,38 +41,39 @@ export async function startRaftThread({
     if (!hasFailed) onFailed(failure);
     hasFailed = true;
   };
-  const link = new ThreadLink(worker, {
-    log: ({ level, fields, message }: { level: 'info' | 'warn'; fields: object; message: string }) =>
-      logger[level](fields, message),
-    makeSpace: () => makeSpace?.(),
-    waiting: (peers: readonly string[]) => onWaiting?.(peers),
-    failed(failure: RaftFailure) {
-      logger.fatal(failure, 'the metadata of this node has failed: `cairn status` says what helps');
+  const channel = new Channel<RaftHostServices, RaftServices>(worker);
+  channel.expose('host', {
+    log: (level, fields, message) => logger[level](fields, message),
+    makeSpace: async () => makeSpace?.(),
+    waiting: (peers) => onWaiting?.(peers),
+    failed(failure) {
+      logger.fatal(failure, 'the metadata of this node has failed: see `cairn status`');
       fail(failure);
     },
   });
+  const node = channel.proxy('node');
   let closing: Promise<void> | undefined;
   const exited = new Promise<void>((resolve) => {
     worker.once('exit', () => {
-      link.end();
+      channel.end();
       if (closing === undefined) fail();
       resolve();
     });
   });
   worker.on('error', (err) => logger.fatal({ err }, 'the thread of the metadata has failed'));
   const close = () => {
-    closing ??= link
-      .ask('close', undefined)
+    closing ??= node
+      .close()
       .catch(() => {})
       .then(() => worker.terminate())
       .then(() => exited);
     return closing;
   };
   try {
-    await link.ask('open', undefined);
+    await node.open();
   } catch (error) {
     await close();
     throw error;
   }
-  return { kv: { ...linkedKv(link), close }, members: linkedMembers(link) };
+  return { kv: { ...kvProxy(channel.proxy('kv')), close }, members: channel.proxy('members') };
 }

@@ -5,12 +5,11 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { systemClock } from '../../base/clock.js';
 import { systemRandom } from '../../base/random.js';
 import { privateFileSystem } from '../../lib/log/node-file-system.js';
-import { membersOf } from '../../meta/raft/members.js';
+import { type Members, membersOf } from '../../meta/raft/members.js';
 import { RaftKv } from '../../meta/raft/raft-kv.js';
 import { RaftNode, type RaftNodeOptions } from '../../meta/raft/raft-node.js';
-import { type Handlers, ThreadLink } from '../threads/channel.js';
-import { kvHandlers } from '../threads/kv-proxy.js';
-import { memberHandlers } from '../threads/member-proxy.js';
+import { Channel, type PlainError } from '../threads/channel.js';
+import { type KvService, kvService } from '../threads/kv-proxy.js';
 
 export interface RaftWorkerData {
   readonly directory: string;
@@ -19,12 +18,35 @@ export interface RaftWorkerData {
   readonly options: RaftNodeOptions;
 }
 
+/** The code is `conflict` if the logs of two members have diverged. Other codes are failures of this node's disk. */
+export type RaftFailure = Pick<PlainError, 'code' | 'message'>;
+
+/** What this thread exposes. `kv` and `members` exist once `open` has resolved. */
+export interface RaftServices {
+  readonly node: { open(): Promise<void>; close(): Promise<void> };
+  readonly kv: KvService;
+  readonly members: Members;
+}
+
+/** What the main thread exposes. */
+export interface RaftHostServices {
+  readonly host: {
+    log(level: 'info' | 'warn', fields: object, message: string): void;
+    makeSpace(): Promise<void>;
+    waiting(peers: readonly string[]): void;
+    failed(failure: RaftFailure): void;
+  };
+}
+
 const { directory, metadata, options } = workerData as RaftWorkerData;
 const stop = new AbortController();
 let kv: RaftKv | undefined;
 let awaited: readonly string[] = [];
 
-const handlers: Record<string, Handlers[string]> = {
+const channel = new Channel<RaftServices, RaftHostServices>(parentPort!);
+const host = channel.notifier('host');
+
+channel.expose('node', {
   /** Resolves when the node takes part, and can be asked. */
   async open() {
     const node = await RaftNode.open(
@@ -39,24 +61,25 @@ const handlers: Record<string, Handlers[string]> = {
           info: (fields, message) => log('info', fields, message),
           warn: (fields, message) => log('warn', fields, message),
         },
-        makeSpace: () => link.ask('makeSpace', undefined),
+        makeSpace: channel.proxy('host').makeSpace,
         onWaiting(peers) {
           awaited = peers;
-          link.tell('waiting', peers);
+          host.waiting(peers);
         },
-        onFailed: ({ code, message }) => link.tell('failed', { code, message }),
+        onFailed: ({ code, message }) => host.failed({ code, message }),
       },
       stop.signal,
     );
     kv = new RaftKv(node);
     await untilReadable(node);
-    Object.assign(handlers, kvHandlers(kv), memberHandlers(membersOf(node)));
+    channel.expose('kv', kvService(kv));
+    channel.expose('members', membersOf(node));
   },
   async close() {
     stop.abort();
     await kv?.close();
   },
-};
+});
 
 /** When all nodes start at once, they have to elect a leader first. */
 async function untilReadable(node: RaftNode): Promise<void> {
@@ -70,9 +93,7 @@ async function untilReadable(node: RaftNode): Promise<void> {
   }
 }
 
-const link = new ThreadLink(parentPort!, handlers);
-
 function log(level: 'info' | 'warn', { err, ...fields }: { readonly err?: unknown }, message: string): void {
   // An error does not reach another thread whole, so its text is sent.
-  link.tell('log', { level, fields: { ...fields, ...(err !== undefined && { reason: String(err) }) }, message });
+  host.log(level, { ...fields, ...(err !== undefined && { reason: String(err) }) }, message);
 }

@@ -3,8 +3,7 @@
 
 import { join } from 'node:path';
 import { Semaphore } from '../../base/async/semaphore.js';
-import type { Clock } from '../../base/clock.js';
-import { sleep } from '../../base/clock.js';
+import { type Clock, sleep } from '../../base/clock.js';
 import { hashHex, parseHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';

@@ -1,13 +1,29 @@
-// Two threads that ask each other questions over a message port, many at a time, answered in any order. What is sent is plain
-// data; a question may be canceled, and an error arrives with its code. A view of a larger buffer must be copied before it is
-// sent, since a message carries the whole buffer behind it. All that is sent in one turn of the event loop goes as one message,
-// since a message costs both threads more than most of what it carries.
+// Typed remote calls between two threads. One side exposes a service, a plain object with methods; the other calls it through
+// a proxy. Calls run concurrently and may finish in any order. All messages of one turn of the event loop travel in one
+// `postMessage`, which costs more than most calls do.
+//
+// Arguments and results are plain data. Three kinds of argument are special:
+//   - A view of a larger buffer is copied, also in a result, since structured cloning would send the whole buffer.
+//   - An `ArrayBuffer` is transferred: the caller loses it.
+//   - An `AbortSignal` as the last argument is forwarded. The service's signal also aborts when the channel ends.
 
-import type { MessagePort, Transferable } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
+import { type Deferred, deferred } from '../../base/async/deferred.js';
 import { CairnError, type ErrorCode, type ErrorSubject, errorCode } from '../../base/errors.js';
 
-/** Answers questions by their names. Where one declares `signal`, it aborts when the other side wants no answer any more. */
-export type Handlers = Readonly<Record<string, (question: never, signal: AbortSignal) => unknown>>;
+/** A service as its caller sees it: every method is asynchronous. */
+export type Remote<Service> = {
+  readonly [Name in keyof Service]: Service[Name] extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<Awaited<Result>>
+    : never;
+};
+
+/** A service whose methods are called without waiting for a result. */
+export type Notifier<Service> = {
+  readonly [Name in keyof Service]: Service[Name] extends (...args: infer Args) => unknown
+    ? (...args: Args) => void
+    : never;
+};
 
 export interface PlainError {
   readonly code: ErrorCode;
@@ -15,137 +31,154 @@ export interface PlainError {
   readonly subject: ErrorSubject | undefined;
 }
 
-type Message =
-  | { readonly kind: 'ask'; readonly id: number; readonly name: string; readonly question: unknown }
-  | { readonly kind: 'tell'; readonly name: string; readonly news: unknown }
-  | { readonly kind: 'cancel'; readonly id: number }
-  | { readonly kind: 'answer'; readonly id: number; readonly answer: unknown }
-  | { readonly kind: 'failure'; readonly id: number; readonly error: PlainError };
-
-interface Pending {
-  resolve(answer: never): void;
-  reject(error: unknown): void;
+interface Invocation {
+  readonly service: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
 }
 
-interface ProtocolListener extends Pick<MessagePort, 'postMessage'> {
+type Message =
+  | ({ readonly kind: 'call'; readonly id: number; readonly hasSignal: boolean } & Invocation)
+  | ({ readonly kind: 'notify' } & Invocation)
+  | { readonly kind: 'cancel'; readonly id: number }
+  | { readonly kind: 'result'; readonly id: number; readonly result: unknown }
+  | { readonly kind: 'failure'; readonly id: number; readonly error: PlainError };
+
+type Method = (...args: readonly unknown[]) => unknown;
+
+/** A `Worker`, its `parentPort`, or a `MessagePort`. */
+interface Port extends Pick<MessagePort, 'postMessage'> {
   on(event: 'message', listener: (messages: readonly Message[]) => void): unknown;
 }
 
-export class ThreadLink {
-  readonly #port: ProtocolListener;
-  readonly #handlers: Handlers;
-  readonly #pending = new Map<number, Pending>();
-  readonly #answering = new Map<number, AbortController>();
-  /** Messages to send at the end of this turn, and the objects that move to the other thread with them. */
+/** `Local` maps names to the services of this thread, `Peer` to those of the other. */
+export class Channel<Local, Peer> {
+  readonly #port: Port;
+  readonly #services = new Map<string, Record<string, Method>>();
+  readonly #pending = new Map<number, Omit<Deferred<unknown>, 'promise'>>();
+  /** The signals of incoming calls in flight. */
+  readonly #aborts = new Map<number, AbortController>();
   #outbox: Message[] = [];
-  #transfer: Transferable[] = [];
+  #transfer: ArrayBuffer[] = [];
   #nextId = 0;
   #ended: CairnError | undefined;
 
-  /** `port` may be a Worker, or the `parentPort` of one. */
-  constructor(port: ProtocolListener, handlers: Handlers) {
+  constructor(port: Port) {
     this.#port = port;
-    this.#handlers = handlers;
     port.on('message', (messages) => {
       for (const message of messages) this.#receive(message);
     });
   }
 
-  /**
-   * Fails as the other side has failed, and with `unavailable` when it has ended. The signal tells the other side that no answer
-   * is wanted any more.
-   */
-  ask<Answer>(name: string, question: unknown, signal?: AbortSignal, transfer?: Transferable[]): Promise<Answer> {
-    return new Promise((resolve, reject) => {
-      if (this.#ended !== undefined) throw this.#ended;
-      const id = this.#nextId++;
-      const cancel = () => this.#send({ kind: 'cancel', id });
-      const settle = <T>(then: (value: T) => void) => {
-        return (value: T) => {
-          signal?.removeEventListener('abort', cancel);
-          then(value);
-        };
-      };
-      this.#pending.set(id, { resolve: settle(resolve), reject: settle(reject) });
-      this.#send({ kind: 'ask', id, name, question }, transfer);
-      signal?.addEventListener('abort', cancel);
-      if (signal?.aborted) cancel();
+  /** The service must be exposed before the other thread calls it. */
+  expose<Name extends keyof Local & string>(name: Name, service: Local[Name]): void {
+    this.#services.set(name, service as Record<string, Method>);
+  }
+
+  /** Calls fail with the error code of the service, or with `unavailable` once the channel has ended. */
+  proxy<Name extends keyof Peer & string>(service: Name): Remote<Peer[Name]> {
+    return methodsOf((method, args) => this.#call(service, method, args));
+  }
+
+  /** Notifications arrive in order with all other messages. They are dropped once the channel has ended. */
+  notifier<Name extends keyof Peer & string>(service: Name): Notifier<Peer[Name]> {
+    return methodsOf((method, args) => {
+      if (this.#ended === undefined) this.#send({ kind: 'notify', service, method, args: detached(args) });
     });
   }
 
-  /** Sends something that needs no answer. It arrives in order with all other messages. */
-  tell(name: string, news: unknown): void {
-    if (this.#ended === undefined) this.#send({ kind: 'tell', name, news });
-  }
-
-  /** The other side is gone. Pending and later requests to it fail, and the signals of its own requests abort. */
+  /** Call this when the other thread has exited. */
   end(): void {
-    this.#ended ??= new CairnError('unavailable', 'the other thread has ended');
+    this.#ended ??= new CairnError('unavailable', 'the other thread has exited');
     for (const { reject } of this.#pending.values()) reject(this.#ended);
     this.#pending.clear();
-    for (const abort of this.#answering.values()) abort.abort();
+    for (const abort of this.#aborts.values()) abort.abort();
   }
 
-  #send(message: Message, transfer: readonly Transferable[] = []): void {
+  #call(service: string, method: string, args: unknown[]): Promise<unknown> {
+    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    const signal = args.at(-1) instanceof AbortSignal ? (args.pop() as AbortSignal) : undefined;
+    const id = this.#nextId++;
+    const { promise, ...settlers } = deferred<unknown>();
+    this.#pending.set(id, settlers);
+    for (const arg of args) if (arg instanceof ArrayBuffer) this.#transfer.push(arg);
+    this.#send({ kind: 'call', id, service, method, args: detached(args), hasSignal: signal !== undefined });
+    if (signal === undefined) return promise;
+    const cancel = () => this.#send({ kind: 'cancel', id });
+    if (signal.aborted) cancel();
+    else signal.addEventListener('abort', cancel);
+    return promise.finally(() => signal.removeEventListener('abort', cancel));
+  }
+
+  #send(message: Message): void {
     if (this.#outbox.length === 0) setImmediate(() => this.#flush());
     this.#outbox.push(message);
-    this.#transfer.push(...transfer);
   }
 
   #flush(): void {
-    const messages = this.#outbox;
-    const transfer = this.#transfer;
+    const [messages, transfer] = [this.#outbox, this.#transfer];
     this.#outbox = [];
     this.#transfer = [];
     this.#port.postMessage(messages, transfer);
   }
 
   #receive(message: Message): void {
-    switch (message.kind) {
-      case 'ask':
-        void this.#answer(message.id, message.name, message.question);
-        return;
-      case 'tell':
-        this.#handlers[message.name]!(message.news as never, neverAborted);
-        return;
-      case 'cancel':
-        this.#answering.get(message.id)?.abort();
-        return;
-      case 'answer':
-        this.#settle(message.id)?.resolve(message.answer as never);
-        return;
-      case 'failure': {
-        const { code, message: text, subject } = message.error;
-        this.#settle(message.id)?.reject(new CairnError(code, text, { subject }));
-      }
+    if (message.kind === 'call') void this.#serve(message);
+    else if (message.kind === 'notify') this.#invoke(message, message.args);
+    else if (message.kind === 'cancel') this.#aborts.get(message.id)?.abort();
+    else {
+      const pending = this.#pending.get(message.id);
+      this.#pending.delete(message.id);
+      if (message.kind === 'result') pending?.resolve(message.result);
+      else pending?.reject(fromPlainError(message.error));
     }
   }
 
-  #settle(id: number): Pending | undefined {
-    const pending = this.#pending.get(id);
-    this.#pending.delete(id);
-    return pending;
-  }
-
-  async #answer(id: number, name: string, question: unknown): Promise<void> {
-    const abort = new AbortController();
-    this.#answering.set(id, abort);
+  async #serve(call: Extract<Message, { kind: 'call' }>): Promise<void> {
+    const { id, args } = call;
+    const abort = call.hasSignal ? new AbortController() : undefined;
+    if (abort !== undefined) this.#aborts.set(id, abort);
     try {
-      const handler = this.#handlers[name]!;
-      // A signal is made when it is first looked at, which costs more than most answers do.
-      const answer = await handler(question as never, handler.length < 2 ? neverAborted : abort.signal);
-      this.#send({ kind: 'answer', id, answer });
+      const result = await this.#invoke(call, abort === undefined ? args : [...args, abort.signal]);
+      this.#send({ kind: 'result', id, result: detached(result) });
     } catch (error) {
       this.#send({ kind: 'failure', id, error: toPlainError(error) });
     } finally {
-      this.#answering.delete(id);
+      this.#aborts.delete(id);
     }
   }
-}
 
-const neverAborted = new AbortController().signal;
+  #invoke({ service, method }: Invocation, args: readonly unknown[]): unknown {
+    return this.#services.get(service)![method]!(...args);
+  }
+}
 
 export function toPlainError(error: unknown): PlainError {
   const subject = error instanceof CairnError ? error.subject : undefined;
   return { code: errorCode(error), message: error instanceof Error ? error.message : String(error), subject };
+}
+
+export function fromPlainError({ code, message, subject }: PlainError): CairnError {
+  return new CairnError(code, message, { subject });
+}
+
+/** An object that has every method but `then`, so that it is not mistaken for a promise. It cannot be spread. */
+function methodsOf<T>(invoke: (method: string, args: unknown[]) => unknown): T {
+  const get = (_target: object, name: string | symbol) =>
+    typeof name === 'string' && name !== 'then' ? (...args: unknown[]) => invoke(name, args) : undefined;
+  return new Proxy({}, { get }) as T;
+}
+
+/** Replaces each view of a larger buffer, at any depth of arrays and plain objects, by a copy. Shared memory stays shared. */
+function detached<T>(value: T): T {
+  if (typeof value !== 'object' || value === null) return value;
+  if (value instanceof Uint8Array) {
+    const isView = value.length < value.buffer.byteLength && !(value.buffer instanceof SharedArrayBuffer);
+    return isView ? (new Uint8Array(value) as T) : value;
+  }
+  if (Array.isArray(value)) return value.map(detached) as T;
+  if (Object.getPrototypeOf(value) !== Object.prototype) return value;
+  const copy = { ...value };
+  for (const key in copy) copy[key] = detached(copy[key]);
+  return copy;
 }

@@ -1,5 +1,5 @@
-// Files that another thread knows by their names and ids, used by this one. The owner's thread finds a version and keeps it, and a worker
-// reads its chunks by itself. A short file that a worker has received goes to the owner in one message.
+// Files across the thread channel. The main thread looks up a version and holds it against GC, while the worker reads its
+// chunks directly. A small upload goes to the main thread in one message.
 
 import { buffer } from 'node:stream/consumers';
 import type { BlobHash } from '../../base/digest.js';
@@ -7,56 +7,56 @@ import { assert } from '../../base/errors.js';
 import type { StoredFile } from '../../names/file/file-info.js';
 import type { FileService, UploadOptions } from '../../names/file/file-service.js';
 import { type FoundVersion, type OpenFileDeps, openFile } from '../../names/file/open-file.js';
-import type { Handlers, ThreadLink } from './channel.js';
-import { ownHash } from './local-replica-proxy.js';
+import type { Remote } from './channel.js';
 
 export type SharedFiles = Pick<FileService, 'find' | 'hold' | 'upload'>;
 
-interface ShortFile extends Pick<UploadOptions, 'ifExists' | 'contentType' | 'copiesMin'> {
-  readonly name: string;
-  readonly bytes: Uint8Array;
+export interface FilesService {
+  find(fileId: string, version: number | undefined): Promise<FoundVersion>;
+  /** Holds the manifest until the signal aborts. */
+  hold(root: BlobHash, signal: AbortSignal): Promise<void>;
+  upload(
+    name: string,
+    bytes: ArrayBuffer,
+    options: Pick<UploadOptions, 'ifExists' | 'contentType' | 'copiesMin'>,
+  ): Promise<StoredFile>;
 }
 
-/** Answers the questions of the worker with these files. */
-export function fileHandlers(files: SharedFiles): Handlers {
+export function filesService(files: SharedFiles): FilesService {
   return {
-    storeFile: (file: ShortFile) => files.upload(file.name, file.bytes, file),
-    async findFile({ fileId, version }: { fileId: string; version: number | undefined }): Promise<FoundVersion> {
+    async find(fileId, version) {
       const { info, manifest } = await files.find(fileId, { version });
-      const root = ownHash(manifest.root);
-      return { info: { ...info, manifest: root }, manifest: { ...manifest, root } };
+      return { info, manifest };
     },
-    /** Holds it until the worker wants no answer any more. */
-    holdFile: (root: BlobHash, signal: AbortSignal) =>
-      new Promise<void>((resolve) => {
+    hold: (root, signal) =>
+      new Promise((resolve) => {
         const release = files.hold(root);
         signal.addEventListener('abort', () => {
           release();
           resolve();
         });
       }),
+    upload: (name, bytes, options) => files.upload(name, new Uint8Array(bytes), options),
   };
 }
 
-/** `upload` is for short files alone, since it gathers all bytes, and takes no condition. */
-export function linkedFiles(
-  owner: ThreadLink,
+/** Its `upload` is only for small files: it buffers all bytes, and takes no precondition. */
+export function filesProxy(
+  remote: Remote<FilesService>,
   deps: Pick<OpenFileDeps, 'store' | 'budget' | 'clock'>,
 ): Pick<FileService, 'open' | 'upload'> {
   const hold = (root: BlobHash) => {
     const end = new AbortController();
-    // It fails only where the server ends.
-    owner.ask('holdFile', root, end.signal).catch(() => {});
+    // The call fails only when the server stops.
+    remote.hold(root, end.signal).catch(() => {});
     return () => end.abort();
   };
   return {
-    open: async (fileId, { version } = {}) =>
-      openFile(await owner.ask<FoundVersion>('findFile', { fileId, version }), { ...deps, hold }),
+    open: async (fileId, { version } = {}) => openFile(await remote.find(fileId, version), { ...deps, hold }),
     async upload(name, source, { ifExists, when, contentType, copiesMin } = {}) {
-      assert(when === undefined, 'conditions are checked where the names are');
+      assert(when === undefined, 'only the main thread checks preconditions');
       const bytes = new Uint8Array(source instanceof Uint8Array ? source : await buffer(source));
-      const file: ShortFile = { name, bytes, ifExists, contentType, copiesMin };
-      return owner.ask<StoredFile>('storeFile', file, undefined, [bytes.buffer]);
+      return remote.upload(name, bytes.buffer, { ifExists, contentType, copiesMin });
     },
   };
 }

@@ -1,77 +1,68 @@
-// Metadata that another thread keeps, used over a link. A watch sends one batch each time it is asked, so a slow watcher holds
-// up nothing else.
+// `KvStore` across the thread channel. The watcher pulls one batch at a time, so a slow watcher delays no other call.
 
 import { CairnError } from '../../base/errors.js';
-import type { KeyRange, KvStore, RangeOptions, ReadOptions, Txn, WatchBatch, WatchOptions } from '../../meta/kv.js';
-import type { Handlers, ThreadLink } from './channel.js';
+import type { KeyRange, KvStore, WatchBatch, WatchOptions } from '../../meta/kv.js';
+import type { Remote } from './channel.js';
 
-interface OpenWatch {
-  readonly batches: AsyncIterator<WatchBatch>;
-  readonly end: AbortController;
+export interface KvService extends Omit<KvStore, 'watch' | 'close'> {
+  /** Returns the id of the new watch. */
+  openWatch(range: KeyRange, options: Omit<WatchOptions, 'signal'>): number;
+  nextBatch(id: number): Promise<WatchBatch>;
+  closeWatch(id: number): void;
 }
 
-/** Serves the other thread's requests from this store. `gone` aborts when that thread has died, and ends its watches. */
-export function kvHandlers(kv: KvStore, gone?: AbortSignal): Handlers {
-  const watches = new Map<number, OpenWatch>();
-  gone?.addEventListener('abort', () => {
+/** `exited` aborts when the calling thread has died, which ends its watches. */
+export function kvService(kv: KvStore, exited?: AbortSignal): KvService {
+  const watches = new Map<number, { readonly batches: AsyncIterator<WatchBatch>; readonly end: AbortController }>();
+  exited?.addEventListener('abort', () => {
     for (const { end } of watches.values()) end.abort();
   });
   let nextId = 0;
   return {
-    get: ({ key, options }: { key: Uint8Array; options: ReadOptions }) => kv.get(key, options),
-    range: ({ range, options }: { range: KeyRange; options: RangeOptions }) => kv.range(range, options),
-    count: ({ range, options }: { range: KeyRange; options: ReadOptions }) => kv.count(range, options),
-    txn: (txn: Txn) => kv.txn(txn),
-    compact: (revision: number) => kv.compact(revision),
+    get: (...args) => kv.get(...args),
+    range: (...args) => kv.range(...args),
+    count: (...args) => kv.count(...args),
+    txn: (txn) => kv.txn(txn),
+    compact: (revision) => kv.compact(revision),
     status: () => kv.status(),
-    watchOpen({ range, ...options }: Omit<WatchOptions, 'signal'> & { range: KeyRange }) {
+    openWatch(range, options) {
       const end = new AbortController();
       const batches = kv.watch(range, { ...options, signal: end.signal })[Symbol.asyncIterator]();
       watches.set(nextId, { batches, end });
       return nextId++;
     },
-    watchNext: async (id: number) => (await watches.get(id)!.batches.next()).value,
-    watchClose(id: number) {
+    nextBatch: async (id) => (await watches.get(id)!.batches.next()).value,
+    closeWatch(id) {
       watches.get(id)?.end.abort();
       watches.delete(id);
     },
   };
 }
 
-/** The store as the asking thread uses it. The thread that keeps the store closes it. */
-export function linkedKv(link: ThreadLink): Omit<KvStore, 'close'> {
+/** The proxy has no `close`: the thread that owns the store closes it. */
+export function kvProxy(remote: Remote<KvService>): Omit<KvStore, 'close'> {
+  const { get, range, count, txn, compact, status } = remote;
   return {
-    get: (key, options = {}) => link.ask('get', { key, options }),
-    range: (range, options = {}) => link.ask('range', { range, options }),
-    count: (range, options = {}) => link.ask('count', { range, options }),
-    txn: (txn) => link.ask('txn', txn),
-    compact: (revision) => link.ask('compact', revision),
-    status: () => link.ask('status', undefined),
-    watch: (range, options) => watch(link, range, options),
+    ...{ get, range, count, txn, compact, status },
+    async *watch(keys, { signal, ...options }): AsyncGenerator<WatchBatch, never> {
+      throwIfCanceled(signal);
+      const id = await remote.openWatch(keys, options);
+      // Closing the watch also ends a pending `nextBatch`. It fails only if the other thread has exited.
+      const close = () => void remote.closeWatch(id).catch(() => {});
+      signal?.addEventListener('abort', close);
+      try {
+        for (;;) {
+          throwIfCanceled(signal);
+          yield await remote.nextBatch(id);
+        }
+      } finally {
+        signal?.removeEventListener('abort', close);
+        close();
+      }
+    },
   };
 }
 
-async function* watch(
-  link: ThreadLink,
-  range: KeyRange,
-  { signal, ...options }: WatchOptions,
-): AsyncGenerator<WatchBatch, never> {
-  refuseCanceled(signal);
-  const id = await link.ask<number>('watchOpen', { range, ...options });
-  // The other thread then ends the watch, which also ends the `watchNext` that is waiting for an answer.
-  const close = () => link.tell('watchClose', id);
-  signal?.addEventListener('abort', close);
-  try {
-    for (;;) {
-      refuseCanceled(signal);
-      yield await link.ask<WatchBatch>('watchNext', id);
-    }
-  } finally {
-    signal?.removeEventListener('abort', close);
-    close();
-  }
-}
-
-function refuseCanceled(signal: AbortSignal | undefined): void {
+function throwIfCanceled(signal: AbortSignal | undefined): void {
   if (signal?.aborted) throw new CairnError('canceled', 'the watch was canceled');
 }

@@ -1,70 +1,68 @@
-// This node's own store in a cluster, as a worker uses it: the worker reads and spools blobs by itself, and has the owner's thread admit
-// each write, since that may be comparing its blobs with those of other nodes, or deleting some. See `LocalReplica`.
+// `LocalReplica` as a worker uses it. The worker reads and spools blobs itself, but the main thread admits each write, because
+// only it knows whether anti-entropy or a deletion is working on the same blobs.
 
 import type {
   BlobSource,
   BlobStat,
+  BlobStore,
   DeleteOptions,
   NamedBlob,
   WriteManyOptions,
   WriteOptions,
   WriteResult,
 } from '../../base/blob-store.js';
-import { type BlobHash, toHash } from '../../base/digest.js';
+import type { BlobHash } from '../../base/digest.js';
 import type { CairnError } from '../../base/errors.js';
 import { ForwardingStore } from '../../base/forwarding-store.js';
-import type { ReplicaStatOptions } from '../../base/replica-store.js';
-import type { SharedStore } from '../../store/cas/shared-store.js';
-import { Leases, type SharedLeases } from '../../store/gc/leases.js';
+import type { ReplicaStatOptions, ReplicaStore } from '../../base/replica-store.js';
+import { Leases } from '../../store/gc/leases.js';
 import { writeAdmitted } from '../../store/replicated/quorum/deferred-blobs.js';
 import type { BegunWrite, LocalReplica } from '../../store/replicated/replica/local-replica.js';
-import type { Handlers, ThreadLink } from './channel.js';
+import type { Channel, Notifier, Remote } from './channel.js';
+import type { SharedNumbers } from './shared-numbers.js';
 
-/** See `SharedNumbers`. */
-export interface OwnStoreNumbers {
-  readonly sweeps: Int32Array;
-  readonly leases: SharedLeases | undefined;
+export interface ReplicaService extends Pick<ReplicaStore, 'stat' | 'delete'> {
+  beginWrite(blobs: readonly BlobHash[] | undefined): Promise<Pick<BegunWrite, 'admitted'> & { readonly id: number }>;
+  /** `written` is undefined if the write failed. */
+  endWrite(id: number, written: readonly BlobHash[] | undefined): void;
 }
 
-/** As `BegunWrite`, between threads. */
-interface AdmittedWrite extends Pick<BegunWrite, 'admitted'> {
-  readonly id: number;
-}
-
-/** Serves the worker's requests from this store. `gone` aborts when the worker has died; its writes then end as failed. */
-export function ownStoreHandlers(
-  own: Pick<LocalReplica, 'beginWrite' | 'stat' | 'delete'>,
-  gone: AbortSignal,
-): Handlers {
+/** `exited` aborts when the worker has died; its writes then end as failed. */
+export function replicaService(
+  replica: Pick<LocalReplica, 'beginWrite' | 'stat' | 'delete'>,
+  exited: AbortSignal,
+): ReplicaService {
   const writes = new Map<number, BegunWrite['end']>();
-  gone.addEventListener('abort', () => {
+  exited.addEventListener('abort', () => {
     for (const end of writes.values()) end();
   });
   let nextId = 0;
   return {
-    async ownWriteBegins(blobs: BlobHash[] | undefined): Promise<AdmittedWrite> {
+    async beginWrite(blobs) {
       const id = nextId++;
-      const { admitted, end } = await own.beginWrite(blobs);
-      if (gone.aborted) end();
+      const { admitted, end } = await replica.beginWrite(blobs);
+      if (exited.aborted) end();
       else writes.set(id, end);
       return { id, admitted };
     },
-    ownWriteEnds({ id, written }: { id: number; written: BlobHash[] | undefined }) {
+    endWrite(id, written) {
       writes.get(id)?.(written);
       writes.delete(id);
     },
-    ownStat: ({ hashes, options }: { hashes: BlobHash[]; options: ReplicaStatOptions }) => own.stat(hashes, options),
-    ownDelete: ({ hashes, options }: { hashes: BlobHash[]; options: DeleteOptions }) => own.delete(hashes, options),
+    stat: (...args) => replica.stat(...args),
+    delete: (...args) => replica.delete(...args),
   };
 }
 
 export class LocalReplicaProxy extends ForwardingStore {
-  readonly #owner: ThreadLink;
-  readonly #numbers: OwnStoreNumbers;
+  readonly #remote: Remote<ReplicaService>;
+  readonly #notify: Notifier<ReplicaService>;
+  readonly #numbers: SharedNumbers;
 
-  constructor(store: SharedStore, owner: ThreadLink, numbers: OwnStoreNumbers) {
+  constructor(store: BlobStore, channel: Channel<unknown, { replica: ReplicaService }>, numbers: SharedNumbers) {
     super(store);
-    this.#owner = owner;
+    this.#remote = channel.proxy('replica');
+    this.#notify = channel.notifier('replica');
     this.#numbers = numbers;
   }
 
@@ -72,15 +70,17 @@ export class LocalReplicaProxy extends ForwardingStore {
     hashes: readonly BlobHash[],
     options: ReplicaStatOptions = {},
   ): Promise<(BlobStat | undefined)[]> {
-    const { sweeps, leases } = this.#numbers;
+    const { pendingDeletes, leases } = this.#numbers;
     if (options.reliedOn && leases !== undefined) new Leases(leases).give(hashes);
     const stats = await super.stat(hashes, options);
-    // A sweep that begins after this look sees what the caller was promised, or holds.
-    if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(sweeps, 0) === 0) return stats;
+    // A deletion that is prepared after this check sees the caller's lease or hold.
+    if (!(options.intent === 'hold' || options.reliedOn) || Atomics.load(pendingDeletes, 0) === 0) return stats;
     const found = stats.flatMap((stat, at) => (stat === undefined ? [] : [at]));
-    const asked = found.map((at) => ownHash(hashes[at]!));
-    const answers = await this.#owner.ask<(BlobStat | undefined)[]>('ownStat', { hashes: asked, options });
-    for (const [i, at] of found.entries()) stats[at] = answers[i];
+    const confirmed = await this.#remote.stat(
+      found.map((at) => hashes[at]!),
+      options,
+    );
+    for (const [i, at] of found.entries()) stats[at] = confirmed[i];
     return stats;
   }
 
@@ -92,7 +92,7 @@ export class LocalReplicaProxy extends ForwardingStore {
 
   override writeMany(blobs: readonly NamedBlob[], options?: WriteManyOptions): Promise<(WriteResult | CairnError)[]> {
     const hashes = blobs.map(({ digest }) => digest.hash);
-    const write = (some: readonly NamedBlob[]) => super.writeMany(some, options);
+    const write = (batch: readonly NamedBlob[]) => super.writeMany(batch, options);
     return this.#admitted(hashes, (admitted) => writeAdmitted(blobs, admitted, write));
   }
 
@@ -100,23 +100,18 @@ export class LocalReplicaProxy extends ForwardingStore {
     blobs: readonly BlobHash[] | undefined,
     write: (admitted: readonly number[]) => Promise<T>,
   ): Promise<T> {
-    const { id, admitted } = await this.#owner.ask<AdmittedWrite>('ownWriteBegins', blobs?.map(ownHash));
+    const { id, admitted } = await this.#remote.beginWrite(blobs);
     let written: BlobHash[] | undefined;
     try {
       const result = await write(admitted);
-      written = 'digest' in result ? [ownHash(result.digest.hash)] : [];
+      written = 'digest' in result ? [result.digest.hash] : [];
       return result;
     } finally {
-      this.#owner.tell('ownWriteEnds', { id, written });
+      this.#notify.endWrite(id, written);
     }
   }
 
-  override delete(hashes: readonly BlobHash[], options: DeleteOptions = {}): Promise<boolean[]> {
-    return this.#owner.ask('ownDelete', { hashes: hashes.map(ownHash), options });
+  override delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    return this.#remote.delete(hashes, options);
   }
-}
-
-/** A copy in a buffer of its own, since a message carries the whole buffer behind a view. */
-export function ownHash(hash: BlobHash): BlobHash {
-  return toHash(new Uint8Array(hash));
 }

@@ -1,5 +1,8 @@
 // The counters and flags that all threads share. Each is in a `SharedArrayBuffer`, so a worker reads it without a message.
 
+import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
+import type { SharedLeases } from '../../store/gc/leases.js';
+
 export interface SharedNumbers {
   /** Bytes taken from the memory budget of streams. */
   readonly budgetBytes: Int32Array;
@@ -7,6 +10,8 @@ export interface SharedNumbers {
   readonly messageBytes: Int32Array;
   /** 1 once an account exists. From then on workers must authorize every request. */
   readonly accountsExist: Int32Array;
+  /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
+  readonly credentialGeneration: Int32Array;
   /** Incremented whenever the key that signs tokens may have been rotated. */
   readonly keyTurn: Int32Array;
   /** 1 once the blobs have replicas on other nodes. */
@@ -29,7 +34,7 @@ export function newBudgetShares(): BudgetShares {
 
 export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
   return {
-    ...{ ...newBudgetShares(), accountsExist: number(), keyTurn: number() },
+    ...{ ...newBudgetShares(), accountsExist: number(), credentialGeneration: number(), keyTurn: number() },
     ...{ isReplicated: number(), pendingDeletes: number(), leases, holds: shareHolds() },
   };
 }

@@ -1,102 +1,67 @@
-// Lets another thread ask the owner of a store: the questions, and how blobs are packed into messages.
+// `MainThreadStore` across the thread channel. A batch of blobs travels as one transferred buffer: all hashes, then all bytes.
 
-import type { DeleteOptions, NamedBlob, WriteManyOptions, WriteResult } from '../../base/blob-store.js';
-import { type BlobHash, type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
-import { CairnError, type ErrorCode } from '../../base/errors.js';
-import type { KeyRecord } from '../../base/key-record-store.js';
-import type { LogPosition } from '../../lib/log/record.js';
+import type { NamedBlob, WriteResult } from '../../base/blob-store.js';
+import { hashLength, toDigest, toHash } from '../../base/digest.js';
+import { CairnError } from '../../base/errors.js';
 import type { CommitOptions, MainThreadStore } from '../../store/cas/main-thread-store.js';
-import type { Handlers, ThreadLink } from './channel.js';
+import { fromPlainError, type PlainError, type Remote, toPlainError } from './channel.js';
 
-/** Many blobs in one buffer: their hashes, then their bytes. */
-interface PackedBlobs extends CommitOptions {
-  readonly sizes: readonly number[];
-  readonly buffer: ArrayBuffer;
+export interface StoreService extends Omit<MainThreadStore, 'commitMany'> {
+  commitPacked(
+    buffer: ArrayBuffer,
+    sizes: readonly number[],
+    options: CommitOptions,
+    signal?: AbortSignal,
+  ): Promise<(Omit<WriteResult, 'digest'> | PlainError)[]>;
 }
 
-interface LargeBlob extends CommitOptions {
-  readonly digest: Digest;
-  readonly path: string;
-  readonly checksums: Uint8Array;
-}
-
-type PlainAnswer = WriteResult | { readonly code: ErrorCode; readonly message: string };
-
-/** Answers the questions of the other thread with this owner. */
-export function storeHandlers(owner: MainThreadStore): Handlers {
+export function storeService({ commitMany, ...store }: MainThreadStore): StoreService {
   return {
-    find: (hashes: BlobHash[]) => owner.find(hashes),
-    commitLarge: ({ digest, path, checksums, collectable }: LargeBlob) =>
-      owner.commitLarge(digest, path, checksums, { collectable }),
-    commitMany: async (packed: PackedBlobs, signal: AbortSignal): Promise<PlainAnswer[]> =>
-      (await owner.commitMany(unpack(packed), { signal, collectable: packed.collectable })).map((answer) =>
-        answer instanceof CairnError ? { code: answer.code, message: answer.message } : answer,
-      ),
-    stored: (hash: BlobHash, signal: AbortSignal) => owner.stored(hash, signal),
-    damaged: ({ hash, copy, reason }: { hash: BlobHash; copy: LogPosition; reason: string }) =>
-      owner.damaged(hash, copy, reason),
-    delete: ({ hashes, options }: { hashes: BlobHash[]; options: DeleteOptions }) => owner.delete(hashes, options),
-    list: (options: Parameters<MainThreadStore['list']>[0]) => owner.list(options),
-    usage: () => owner.usage(),
-    checkFreeSpace: () => owner.checkFreeSpace(),
-    writeNotes: (keyRecords: KeyRecord[]) => owner.writeNotes(keyRecords),
-    keyRecordWritten: (key: BlobHash, signal: AbortSignal) => owner.keyRecordWritten(key, signal),
-  };
-}
-
-/** The owner as the asking thread uses it. */
-export function linkedOwner(link: ThreadLink): MainThreadStore {
-  return {
-    find: (hashes) => link.ask('find', hashes.map(ownHash)),
-    commitLarge: (digest, path, checksums, { collectable } = {}) =>
-      link.ask('commitLarge', { digest: ownDigest(digest), path, checksums: new Uint8Array(checksums), collectable }),
-    async commitMany(blobs, { signal, collectable }: WriteManyOptions = {}) {
-      const packed: PackedBlobs = { ...pack(blobs), collectable };
-      const answers = await link.ask<PlainAnswer[]>('commitMany', packed, signal, [packed.buffer]);
-      return answers.map((answer) => ('code' in answer ? new CairnError(answer.code, answer.message) : answer));
+    ...store,
+    async commitPacked(buffer, sizes, { collectable }, signal) {
+      const results = await commitMany(unpack(buffer, sizes), { collectable, signal });
+      // The caller knows the digests.
+      return results.map((result) =>
+        result instanceof CairnError
+          ? toPlainError(result)
+          : { existed: result.existed, durability: result.durability },
+      );
     },
-    stored: (hash, signal) => link.ask('stored', ownHash(hash), signal),
-    damaged: (hash, { segment, offset }, reason) =>
-      link.ask('damaged', { hash: ownHash(hash), copy: { segment, offset }, reason }),
-    delete: (hashes, options = {}) => link.ask('delete', { hashes: hashes.map(ownHash), options }),
-    list: ({ after, ...options }) => link.ask('list', { ...options, after: after && ownHash(after) }),
-    usage: () => link.ask('usage', undefined),
-    checkFreeSpace: () => link.ask('checkFreeSpace', undefined),
-    writeNotes: (keyRecords) =>
-      link.ask(
-        'writeNotes',
-        keyRecords.map(({ key, bytes }) => ({ key: ownHash(key), bytes: new Uint8Array(bytes) })),
-      ),
-    keyRecordWritten: (key, signal) => link.ask('keyRecordWritten', ownHash(key), signal),
   };
 }
 
-/** A copy in a buffer of its own, since a message carries the whole buffer behind a view. */
-function ownHash(hash: BlobHash): BlobHash {
-  return toHash(new Uint8Array(hash));
+export function storeProxy(remote: Remote<StoreService>): MainThreadStore {
+  const { find, stored, list, usage, checkFreeSpace, writeNotes, keyRecordWritten } = remote;
+  return {
+    ...{ find, stored, list, usage, checkFreeSpace, writeNotes, keyRecordWritten, delete: remote.delete },
+    // Callers may pass wider objects, whose other properties cannot be cloned.
+    damaged: (hash, { segment, offset }, reason) => remote.damaged(hash, { segment, offset }, reason),
+    commitLarge: (digest, path, checksums, { collectable } = {}) =>
+      remote.commitLarge(digest, path, checksums, { collectable }),
+    async commitMany(blobs, { signal, collectable } = {}) {
+      const sizes = blobs.map(({ bytes }) => bytes.length);
+      const results = await remote.commitPacked(pack(blobs), sizes, { collectable }, signal);
+      return results.map((result, at) => {
+        if ('code' in result) return fromPlainError(result);
+        // The caller may reuse the memory that its hash points into.
+        return { ...result, digest: toDigest(toHash(new Uint8Array(blobs[at]!.digest.hash)), sizes[at]!) };
+      });
+    },
+  };
 }
 
-function ownDigest({ hash, size }: Digest): Digest {
-  return toDigest(ownHash(hash), size);
-}
-
-function pack(blobs: readonly NamedBlob[]): PackedBlobs {
-  const bytes = blobs.reduce((sum, blob) => sum + hashLength + blob.bytes.length, 0);
-  const buffer = new ArrayBuffer(bytes);
-  const target = new Uint8Array(buffer);
-  let at = 0;
-  for (const blob of blobs) {
-    target.set(blob.digest.hash, at);
-    at += hashLength;
+function pack(blobs: readonly NamedBlob[]): ArrayBuffer {
+  const packed = new Uint8Array(blobs.reduce((sum, { bytes }) => sum + hashLength + bytes.length, 0));
+  let at = blobs.length * hashLength;
+  for (const [index, { digest, bytes }] of blobs.entries()) {
+    packed.set(digest.hash, index * hashLength);
+    packed.set(bytes, at);
+    at += bytes.length;
   }
-  for (const blob of blobs) {
-    target.set(blob.bytes, at);
-    at += blob.bytes.length;
-  }
-  return { sizes: blobs.map((blob) => blob.bytes.length), buffer };
+  return packed.buffer;
 }
 
-function unpack({ sizes, buffer }: PackedBlobs): NamedBlob[] {
+function unpack(buffer: ArrayBuffer, sizes: readonly number[]): NamedBlob[] {
   let at = sizes.length * hashLength;
   return sizes.map((size, index) => {
     const hash = toHash(new Uint8Array(buffer, index * hashLength, hashLength));

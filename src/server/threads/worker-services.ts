@@ -1,57 +1,59 @@
-// What the thread that owns the store and the metadata gives to workers, and what it answers them.
+// The protocol between the main thread and a request worker: the services that each exposes on their channel, and the main
+// thread's implementation of its side.
 
 import type { Authorizer } from '../../api/auth/authorizer.js';
 import type { Caller } from '../../api/auth/credentials.js';
-import type { Permission, Principal } from '../../api/auth/principal.js';
 import type { TokenClaims } from '../../api/auth/signed-tokens.js';
+import type { Snapshot } from '../../api/metrics/metrics.js';
 import type { Admission } from '../../api/rpc/call/rpc-deps.js';
 import { reclaimShare } from '../../base/async/byte-budget.js';
+import { Listeners } from '../../base/async/listeners.js';
 import type { BlobStore, WriteResult } from '../../base/blob-store.js';
 import type { Cluster } from '../../cluster/cluster.js';
 import type { KvStore } from '../../meta/kv.js';
 import type { LocalStore } from '../../store/cas/local-store.js';
-import type { MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
-import { type SharedHolds, shareHolds } from '../../store/gc/holds.js';
-import type { SharedLeases } from '../../store/gc/leases.js';
-import type { Replication } from '../backend/replication.js';
-import type { Handlers } from './channel.js';
-import { fileHandlers, type SharedFiles } from './file-proxy.js';
-import { kvHandlers } from './kv-proxy.js';
-import { ownStoreHandlers } from './local-replica-proxy.js';
-import { storeHandlers } from './store-proxy.js';
+import type { CommitOptions, MainThreadStore, SharedChange, SharedDeps } from '../../store/cas/main-thread-store.js';
+import type { LocalReplica } from '../../store/replicated/replica/local-replica.js';
+import type { ReplicatedStore } from '../../store/replicated/replicated-store.js';
+import type { Channel, PlainError } from './channel.js';
+import { type FilesService, filesService, type SharedFiles } from './file-proxy.js';
+import { type KvService, kvService } from './kv-proxy.js';
+import { type ReplicaService, replicaService } from './local-replica-proxy.js';
+import { type BudgetShares, newBudgetShares, type SharedNumbers } from './shared-numbers.js';
+import { type StoreService, storeService } from './store-proxy.js';
 
-/** Numbers that all threads share, each in shared memory of its own. */
-export interface SharedNumbers {
-  /** Bytes taken from the budget of streams, which all threads share. */
-  readonly budgetBytes: Int32Array;
-  /** Bytes taken from the budget of RPC messages, which all threads share. */
-  readonly messageBytes: Int32Array;
-  /** 1 from the first account on: then workers must authenticate every call. */
-  readonly accountsExist: Int32Array;
-  /** Incremented whenever cached credentials may have become invalid: see `TokenCache`. */
-  readonly credentialGeneration: Int32Array;
-  /** Counts up whenever the key that tokens are signed with may have been exchanged. */
-  readonly keyTurn: Int32Array;
-  /** 1 where other nodes have copies of the blobs. */
-  readonly isReplicated: Int32Array;
-  /** How many sweeps of this node's blobs are under way: see `PreparedDelete`. */
-  readonly sweeps: Int32Array;
-  /** Undefined where blobs stay until they are deleted. */
-  readonly leases: SharedLeases | undefined;
-  readonly holds: SharedHolds;
+export type MainThreadChannel = Channel<MainThreadServices, WorkerServices>;
+export type WorkerChannel = Channel<WorkerServices, MainThreadServices>;
+
+interface MainThreadServices {
+  readonly startup: { ready(): void; failed(error: PlainError): void };
+  readonly store: StoreService;
+  readonly files: FilesService;
+  readonly auth: AuthService;
+  /** The last three exist only in a cluster. */
+  readonly replica: ReplicaService;
+  readonly kv: KvService;
+  readonly cluster: {
+    /** The token that this node presents to its peers. */
+    nodeToken(): Promise<string>;
+    spread(written: WriteResult, options: CommitOptions, signal?: AbortSignal): Promise<WriteResult>;
+  };
 }
 
-/** How much of each budget one worker holds. */
-export type BudgetShares = Pick<SharedNumbers, 'budgetBytes' | 'messageBytes'>;
-
-const number = () => new Int32Array(new SharedArrayBuffer(4));
-
-export function newSharedNumbers(leases?: SharedLeases): SharedNumbers {
-  return {
-    ...{ budgetBytes: number(), messageBytes: number(), accountsExist: number(), keyTurn: number() },
-    credentialGeneration: number(),
-    ...{ isReplicated: number(), sweeps: number(), leases, holds: shareHolds() },
+export interface WorkerServices {
+  readonly worker: {
+    changed(change: SharedChange): void;
+    snapshot(): Promise<Snapshot>;
+    reloadCertificates(): Promise<void>;
+    writesSettled: ReplicatedStore['settled'];
+    drain(milliseconds: number): Promise<void>;
   };
+}
+
+interface AuthService extends Pick<Authorizer, 'admit' | 'readmit'>, Pick<Sharing, 'verifyNode'> {
+  /** `headers` are those that can hold tokens. `session` is the worker's number for the call's HTTP/2 session. */
+  admitCall(method: string, headers: Record<string, string>, caller: Caller, session?: number): ReturnType<Admission>;
+  sessionEnded(session: number): void;
 }
 
 export interface Sharing {
@@ -65,43 +67,60 @@ export interface Sharing {
   readonly admit: Admission;
   /** As `NodeGateParts.verify`. */
   verifyNode(token: string): Promise<TokenClaims>;
-  /** Undefined for a node by itself. */
-  readonly copies: SharedCopies | undefined;
+  /** Undefined unless the backend is replicated. */
+  readonly cluster: SharedCluster | undefined;
 }
 
-/** What workers need to use the blobs of other nodes, too. */
-export interface SharedCopies extends Pick<Replication, 'own' | 'addWriter' | 'spread'> {
+interface SharedCluster extends Pick<MainThreadServices['cluster'], 'nodeToken'> {
   readonly kv: KvStore;
-  /** The token that this node presents to others. */
-  nodeToken(): Promise<string>;
-}
-
-/** A call as the worker that received it describes it. */
-export interface AskedAdmission {
-  readonly method: string;
-  /** The headers that may hold tokens. */
-  readonly headers: Readonly<Record<string, string>>;
-  readonly caller: Caller;
-  /** The number that the worker has given to the HTTP/2 session of the call. */
-  readonly session: number | undefined;
+  readonly replication: Pick<ReplicatedStore, 'spread'> & {
+    readonly own: LocalReplica;
+    addWriter(settled: ReplicatedStore['settled'], exited: AbortSignal): void;
+  };
 }
 
 export interface SharedWithWorker {
   readonly deps: SharedDeps;
   readonly shares: BudgetShares;
-  readonly handlers: Handlers;
-  /** Aborts during `release`, when no commit of the worker is in flight any more. */
-  readonly gone: AbortSignal;
-  /** Releases all that the worker held when it died: memory of the budgets, temporary files, writes and watches. */
+  /** Exposes the main thread's services. The caller must do so before it yields, or the worker misses changes. */
+  serve(channel: MainThreadChannel): void;
+  /** Releases what a dead worker held: memory of the budgets, temporary files, writes and watches. */
   release(): Promise<void>;
 }
 
-/** Shares the store with one worker. */
-export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChange) => void): SharedWithWorker {
-  const { deps, owner, end } = sharing.store.share(onChange);
-  const shares = { budgetBytes: number(), messageBytes: number() };
-  const gone = new AbortController();
-  /** Objects that stand for the worker's HTTP/2 sessions, to which tokens belong. */
+/** Shares the store with one worker, which needs `deps` and `shares` to start. */
+export function shareWithWorker(sharing: Sharing): SharedWithWorker {
+  const changes = new Listeners<[SharedChange]>();
+  const { deps, owner, end } = sharing.store.share((change) => changes.emit(change));
+  const shares = newBudgetShares();
+  /** Aborts only when no commit of the worker is in flight. */
+  const exited = new AbortController();
+  const serve = (channel: MainThreadChannel) => {
+    changes.add(channel.notifier('worker').changed);
+    const store = inMaintenance(owner, sharing.maintenance);
+    channel.expose('store', storeService({ ...store, delete: (...args) => sharing.retaining.delete(...args) }));
+    channel.expose('files', filesService(sharing.files));
+    channel.expose('auth', authService(sharing));
+    if (sharing.cluster === undefined) return;
+    const { replication, kv, nodeToken } = sharing.cluster;
+    channel.expose('replica', replicaService(replication.own, exited.signal));
+    channel.expose('kv', kvService(kv, exited.signal));
+    channel.expose('cluster', {
+      nodeToken,
+      spread: (written, { collectable }, signal) => replication.spread(written, { collectable, signal }),
+    });
+    replication.addWriter(channel.proxy('worker').writesSettled, exited.signal);
+  };
+  const release = async () => {
+    reclaimShare(sharing.numbers.budgetBytes, shares.budgetBytes);
+    reclaimShare(sharing.numbers.messageBytes, shares.messageBytes);
+    await end().finally(() => exited.abort());
+  };
+  return { deps, shares, serve, release };
+}
+
+function authService({ authorizer, admit, verifyNode }: Sharing): AuthService {
+  /** Stand-ins for the worker's HTTP/2 sessions, to which transport tokens are bound. */
   const sessions = new Map<number, object>();
   const sessionOf = (id: number) => {
     const session = sessions.get(id) ?? {};
@@ -109,43 +128,17 @@ export function shareWithWorker(sharing: Sharing, onChange: (change: SharedChang
     return session;
   };
   return {
-    deps,
-    shares,
-    gone: gone.signal,
-    async release() {
-      reclaimShare(sharing.numbers.budgetBytes, shares.budgetBytes);
-      reclaimShare(sharing.numbers.messageBytes, shares.messageBytes);
-      await end().finally(() => gone.abort());
-    },
-    handlers: {
-      ...storeHandlers({
-        ...inMaintenance(owner, sharing.maintenance),
-        delete: (hashes, options) => sharing.retaining.delete(hashes, options),
-      }),
-      admit: ({ method, headers, caller, session }: AskedAdmission) =>
-        sharing.admit(
-          method,
-          { get: (name) => headers[name] ?? null },
-          caller,
-          session === undefined ? undefined : sessionOf(session),
-        ),
-      verifyNode: (token: string) => sharing.verifyNode(token),
-      ...(sharing.copies && copiesHandlers(sharing.copies, gone.signal)),
-      ...fileHandlers(sharing.files),
-      pass: ({ caller, need }: { caller: Caller; need: Permission }) => sharing.authorizer.admit(caller, need),
-      readmit: ({ principal, need }: { principal: Principal; need: Permission }) =>
-        sharing.authorizer.readmit(principal, need),
-      sessionEnded: (id: number) => void sessions.delete(id),
-    },
-  };
-}
-
-function copiesHandlers({ own, kv, nodeToken, spread }: SharedCopies, gone: AbortSignal): Handlers {
-  return {
-    ...{ ...ownStoreHandlers(own, gone), ...kvHandlers(kv, gone) },
-    nodeToken: () => nodeToken(),
-    spread: ({ written, collectable }: { written: WriteResult; collectable: true | undefined }, signal: AbortSignal) =>
-      spread(written, { collectable, signal }),
+    verifyNode,
+    admit: (...args) => authorizer.admit(...args),
+    readmit: (...args) => authorizer.readmit(...args),
+    admitCall: (method, headers, caller, session) =>
+      admit(
+        method,
+        { get: (name) => headers[name] ?? null },
+        caller,
+        session === undefined ? undefined : sessionOf(session),
+      ),
+    sessionEnded: (id) => void sessions.delete(id),
   };
 }
 

@@ -2,7 +2,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { systemRandom } from '../../../src/base/random.js';
-import { openOutboards } from '../../../src/server/backend/outboards.js';
+import { localOutboards, sweptOutboards } from '../../../src/server/backend/outboards.js';
 import { bucketDirectory } from '../../../src/server/open/data-directory.js';
 import { BucketNodes } from '../../support/bucket-nodes.js';
 import { openStoreIn, withDirectory } from '../../support/local-store.js';
@@ -14,7 +14,7 @@ it('removes outboards with their blobs, and those that an earlier process left b
     const files = () => readdir(join(directory, 'outboards'));
     await mkdir(join(directory, 'outboards'));
     await writeFile(join(directory, 'outboards', 'f'.repeat(64)), 'left behind');
-    const outboards = openOutboards(store, { data: directory }, systemRandom);
+    const outboards = localOutboards(store, directory, systemRandom);
     try {
       await expect.poll(files).toEqual([]);
       const { digest } = await store.write(seededRandom(1).bytes(2_000_000));
@@ -33,7 +33,7 @@ it('keeps those of blobs in a bucket on this disk', () =>
     const nodes = await BucketNodes.open();
     const directory = bucketDirectory(data);
     const store = await nodes.start({ directory });
-    const outboards = openOutboards(store, { data }, systemRandom);
+    const outboards = sweptOutboards(store, directory, systemRandom);
     try {
       const { digest } = await store.write(seededRandom(1).bytes(2_000_000));
       await (await outboards.open(digest)).close();

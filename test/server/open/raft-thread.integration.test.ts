@@ -5,14 +5,15 @@ import { errorCode } from '../../../src/base/errors.js';
 import { startRaftThread } from '../../../src/server/open/raft-thread.js';
 
 // Threads load compiled code alone.
-const threadLink = new URL('../../../dist/server/threads/channel.js', import.meta.url);
+const channelModule = new URL('../../../dist/server/threads/channel.js', import.meta.url);
 
 /** Answers that it is open, and does this. */
 function thread(work: string): URL {
   const code = `
     import { parentPort } from 'node:worker_threads';
-    import { ThreadLink } from '${threadLink}';
-    const link = new ThreadLink(parentPort, { open: () => void (${work}), close: () => {} });`;
+    import { Channel } from '${channelModule}';
+    const channel = new Channel(parentPort);
+    channel.expose('node', { open: () => void (${work}), close: () => {} });`;
   return new URL(`data:text/javascript,${encodeURIComponent(code)}`);
 }
 
@@ -32,7 +33,7 @@ it.each([
 });
 
 it('a node that says it has failed is told of once', async () => {
-  const say = "link.tell('failed', { code: 'storage', message: 'the disk is gone' })";
+  const say = "channel.notifier('host').failed({ code: 'storage', message: 'the disk is gone' })";
   const onFailed = vi.fn();
   const { kv } = await startRaftThread({ data, logger, onFailed, script: thread(`${say}, ${say}`) });
   await expect.poll(() => onFailed).toHaveBeenCalledTimes(1);

@@ -1,27 +1,32 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { CairnError } from '../../../src/base/errors.js';
-import { type Handlers, ThreadLink } from '../../../src/server/threads/channel.js';
+import { Channel } from '../../../src/server/threads/channel.js';
 
 let ports: { port1: MessagePort; port2: MessagePort };
-const told: string[] = [];
+const recorded: string[] = [];
 
-const handlers: Handlers = {
+const service = {
   double: (number: number) => 2 * number,
-  note: (word: string) => void told.push(word),
-  refuse: () => {
+  record: (word: string) => void recorded.push(word),
+  refuse() {
     throw new CairnError('conflict', 'no', { subject: { kind: 'file', id: 'a' } });
   },
-  break: () => {
+  crash() {
     throw new TypeError('a defect');
   },
-  wait: (_question: undefined, signal: AbortSignal) =>
-    new Promise((resolve) => signal.addEventListener('abort', () => resolve('given up'))),
+  wait: (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', () => resolve('canceled'))),
+  /** Returns the length of the buffer that has arrived, and a view of a large one. */
+  inspect: ([{ bytes }]: [{ bytes: Uint8Array }]) =>
+    [bytes.buffer.byteLength, new Uint8Array(1000).subarray(1)] as const,
+  lengthOf: (buffer: ArrayBuffer) => buffer.byteLength,
 };
 
-function linked(): ThreadLink {
-  new ThreadLink(ports.port1, handlers);
-  return new ThreadLink(ports.port2, {});
+function connected() {
+  const serving = new Channel<{ service: typeof service }, unknown>(ports.port1);
+  serving.expose('service', service);
+  const channel = new Channel<unknown, { service: typeof service }>(ports.port2);
+  return { serving, channel, remote: channel.proxy('service'), notify: channel.notifier('service') };
 }
 
 beforeEach(() => {
@@ -29,36 +34,50 @@ beforeEach(() => {
 });
 afterEach(() => ports.port1.close());
 
-describe('ThreadLink', () => {
-  it('answers many questions, and keeps what is told in order with them', async () => {
-    const link = linked();
-    link.tell('note', 'before');
-    const answers = await Promise.all([1, 2, 3].map((number) => link.ask('double', number)));
-    expect(answers).toEqual([2, 4, 6]);
-    expect(told).toEqual(['before']);
-  });
+it('runs concurrent calls, in order with notifications', async () => {
+  const { remote, notify } = connected();
+  expectTypeOf(remote.double).toEqualTypeOf<(number: number) => Promise<number>>();
+  notify.record('before');
+  expect(await Promise.all([1, 2, 3].map((number) => remote.double(number)))).toEqual([2, 4, 6]);
+  expect(recorded).toEqual(['before']);
+});
 
-  it('fails with the code and the subject of the other side, and with internal for anything else', async () => {
-    const link = linked();
-    await expect(link.ask('refuse', undefined)).rejects.toMatchObject({ code: 'conflict', subject: { kind: 'file' } });
-    await expect(link.ask('break', undefined)).rejects.toMatchObject({ code: 'internal' });
-  });
+it('keeps the code and subject of an error, and reports any other exception as internal', async () => {
+  const { remote } = connected();
+  await expect(remote.refuse()).rejects.toMatchObject({ code: 'conflict', subject: { kind: 'file' } });
+  await expect(remote.crash()).rejects.toMatchObject({ code: 'internal' });
+});
 
-  it('tells the other side when an answer is not wanted any more', async () => {
-    const link = linked();
-    const stop = new AbortController();
-    const waiting = link.ask('wait', undefined, stop.signal);
-    stop.abort();
-    expect(await waiting).toBe('given up');
-    expect(await link.ask('wait', undefined, AbortSignal.abort())).toBe('given up');
-  });
+it('forwards cancellation', async () => {
+  const { remote } = connected();
+  const stop = new AbortController();
+  const waiting = remote.wait(stop.signal);
+  stop.abort();
+  expect(await waiting).toBe('canceled');
+  expect(await remote.wait(AbortSignal.abort())).toBe('canceled');
+});
 
-  it('leaves nobody waiting when the other side has ended', async () => {
-    const link = linked();
-    const waiting = link.ask('wait', undefined);
-    link.end();
-    await expect(waiting).rejects.toMatchObject({ code: 'unavailable' });
-    await expect(link.ask('double', 1)).rejects.toMatchObject({ code: 'unavailable' });
-    link.tell('note', 'nobody hears');
-  });
+it('sends only the bytes of a view, in both directions, and transfers a bare buffer', async () => {
+  const { remote } = connected();
+  const [length, view] = await remote.inspect([{ bytes: new Uint8Array(1000).subarray(10, 42) }]);
+  expect([length, view.buffer.byteLength]).toEqual([32, 999]);
+  const buffer = new ArrayBuffer(100);
+  expect([await remote.lengthOf(buffer), buffer.byteLength]).toEqual([100, 0]);
+});
+
+it('aborts the calls of a thread that has exited', async () => {
+  const { serving, remote } = connected();
+  const waiting = remote.wait(new AbortController().signal);
+  await remote.double(1);
+  serving.end();
+  expect(await waiting).toBe('canceled');
+});
+
+it('fails pending and later calls once the other thread has exited', async () => {
+  const { channel, remote, notify } = connected();
+  const waiting = remote.wait(new AbortController().signal);
+  channel.end();
+  await expect(waiting).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(remote.double(1)).rejects.toMatchObject({ code: 'unavailable' });
+  notify.record('dropped');
 });

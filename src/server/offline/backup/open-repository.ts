@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { BackupRepository, type RepositoryStore } from '../../../backup/repository.js';
 import { systemClock } from '../../../base/clock.js';
-import { assert, CairnError } from '../../../base/errors.js';
+import { CairnError } from '../../../base/errors.js';
 import type { KeyRecordStore } from '../../../base/key-record-store.js';
 import { makeScratchDirectory } from '../../../base/node/scratch-directory.js';
 import { systemRandom } from '../../../base/random.js';
@@ -17,7 +17,6 @@ import { KvState } from '../../../meta/kv-state.js';
 import { LevelKv } from '../../../meta/level-kv.js';
 import { openLevelRowDb } from '../../../meta/level-row-db.js';
 import { openReadOnlyStore } from '../../../store/cas/fsck/read-only-store.js';
-import { LocalStore } from '../../../store/cas/local-store.js';
 import { MetadataRollbackGuard } from '../../../store/gc/known-metadata.js';
 import { serverConfig } from '../../config/config.js';
 import { createLogger } from '../../config/logger.js';
@@ -86,7 +85,6 @@ export async function openStopped(
     ...{ ...machine, config: serverConfig({ data }), logger, fs },
     setReadOnly: () => {},
   });
-  assert(store instanceof LocalStore, 'a data directory has a local store');
   return {
     ...{ store, kv: metadata.kv, keyRecords: store.keyRecords },
     listDamaged: async (options) => (store.damagedCount > 0 ? store.listDamaged(options) : []),

@@ -1,0 +1,106 @@
+// A backend is where a server's blobs and key records are stored: on its own disk, on the replicas of a cluster, or in a
+// bucket. The rest of the server works through this interface, and never asks which one it has.
+
+import type { ServingState } from '../../api/common/serving-state.js';
+import type { MetricsDeps } from '../../api/metrics/metrics.js';
+import type { BackgroundTime } from '../../base/async/background-time.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
+import type { KeyRecordStore, ListableKeyRecords, ListedKeyRecord } from '../../base/key-record-store.js';
+import type { Random } from '../../base/random.js';
+import { ReferencedBlobs } from '../../names/reference/referenced-blobs.js';
+import type { StaleKeyRecords } from '../../names/reference/stale-key-records.js';
+import type { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import type { Outboards } from '../../store/cas/outboards/outboards.js';
+import type { Scrubber } from '../../store/cas/scrub/scrubber.js';
+import type { EvictedStore } from '../../store/gc/evictor.js';
+import type { KnownMetadataStorage } from '../../store/gc/known-metadata.js';
+import type { SharedBlobs } from '../../store/gc/shared-blobs.js';
+import type { ServerConfig } from '../config/config.js';
+import type { createLogger } from '../config/logger.js';
+import type { HealthCheck } from '../health/health-monitor.js';
+import type { Replication } from './replication.js';
+
+export interface Backend {
+  /** All blobs of the deployment: the bottom of the store stack. */
+  readonly blobs: BlobStore;
+  /** The blobs as this node stores them. Other nodes call this store, and the node reports its usage. */
+  readonly nodeStore: BlobStore;
+  /** Undefined for an injected store, which has none. */
+  readonly keyRecords: BackendKeyRecords | undefined;
+  /** The store on this machine's disk, which workers read directly. Undefined if the blobs are stored elsewhere. */
+  readonly disk: LocalStore | undefined;
+  /** Undefined unless the blobs can have replicas on other nodes. */
+  readonly replication: Replication | undefined;
+  readonly gc: BackendGc;
+  readonly healthChecks: readonly HealthCheck[];
+  readonly metrics: Pick<NonNullable<MetricsDeps['once']>, 'difference' | 'cacheReads' | 'freeBytes'>;
+  /** Whether other servers serve the same blobs. It turns true when a single node becomes a cluster. */
+  hasPeers(): boolean;
+  /** The space that is left for blobs. */
+  freeBytes(): Promise<number>;
+  /** Opens the outboards of `nodeStore`. */
+  openOutboards(): Outboards;
+  /** Undefined if the blobs cannot be scrubbed. */
+  openScrubber(background: BackgroundTime): Promise<Scrubbing | undefined>;
+}
+
+/** The key records of the whole deployment. */
+export interface BackendKeyRecords extends KeyRecordStore {
+  list(after: BlobHash | undefined, limit: number): Promise<readonly ListedKeyRecord[]>;
+  /** Finds the key records that reference these blobs. A node without gateways checks only its own. */
+  readonly referenced: Pick<ReferencedBlobs, 'find'>;
+  /** Like `referenced`, but always on all nodes, as the collector requires. */
+  readonly referencedAnywhere: Pick<ReferencedBlobs, 'find'>;
+  /** Removes the records of deleted blobs in the background. Undefined for a backend that keeps them. */
+  readonly cleaner: Pick<StaleKeyRecords, 'start' | 'close'> | undefined;
+}
+
+/** What garbage collection and eviction need from a backend. */
+export interface BackendGc {
+  /** The backend's two-phase delete. Undefined while this server may delete blobs on its own. */
+  twoPhaseDelete(): SharedBlobs | undefined;
+  /** Lists the collectable blobs. */
+  readonly listCandidates: BlobStore['list'];
+  /** The store that a cache evicts from. Undefined for an injected store, which is never a cache. */
+  readonly evicted: EvictedStore | undefined;
+  /** Records which metadata belongs to the blobs, so that the server detects a rollback of the metadata. */
+  readonly knownMetadata: KnownMetadataStorage;
+  /** Only a bucket has this: other servers share its `knownMetadata`, and it can hold objects that the metadata lacks. */
+  readonly inventory?: Pick<BucketStore, 'isForgetful' | 'refuseForgetful'>;
+}
+
+export interface Scrubbing {
+  readonly scrubber: Pick<Scrubber, 'state' | 'checkedSince' | 'scrubNow' | 'start' | 'close'>;
+  /** The store that is scrubbed. */
+  readonly damaged: Pick<LocalStore, 'listDamaged' | 'open'>;
+}
+
+export interface BackendDeps {
+  readonly config: ServerConfig;
+  readonly logger: ReturnType<typeof createLogger>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly serving: Pick<ServingState, 'reason'>;
+}
+
+/** The key records of a store that has all of them, as opposed to a cluster. */
+export function keyRecordsOf(records: ListableKeyRecords): BackendKeyRecords {
+  const referenced = new ReferencedBlobs(records);
+  return {
+    ...forwardKeyRecords(() => records),
+    list: async (after, limit) => (records.count > 0 ? records.list(after, limit) : []),
+    ...{ referenced, referencedAnywhere: referenced, cleaner: undefined },
+  };
+}
+
+export function forwardKeyRecords(current: () => KeyRecordStore): KeyRecordStore {
+  return {
+    read: (keys) => current().read(keys),
+    write: (records) => current().write(records),
+    keep: (records) => current().keep(records),
+    written: (key, signal) => current().written(key, signal),
+  };
+}

@@ -1,0 +1,71 @@
+// The backend of servers that share a bucket. The local disk holds only caches.
+
+import { BatchingStore } from '../../base/batching-store.js';
+import { limits } from '../../base/limits.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { BucketStore } from '../../store/bucket/bucket-store.js';
+import type { EvictedStore } from '../../store/gc/evictor.js';
+import { diskSpaceCheck } from '../health/node-checks.js';
+import { bucketInventoryCheck } from '../health/watched-bucket.js';
+import { bucketDirectory } from '../open/data-directory.js';
+import type { OpenedBucket } from '../open/open-bucket.js';
+import { type Backend, type BackendDeps, keyRecordsOf, type Scrubbing } from './backend.js';
+import { sweptOutboards } from './outboards.js';
+
+export function bucketBackend(
+  { config, random, serving }: BackendDeps,
+  { store, knownMetadata }: OpenedBucket,
+): Backend {
+  return {
+    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: undefined, replication: undefined },
+    keyRecords: keyRecordsOf(store.keyRecords),
+    gc: {
+      twoPhaseDelete: () => store,
+      listCandidates: (options) => store.list(options),
+      ...{ evicted: evictedBucket(store), knownMetadata, inventory: store },
+    },
+    healthChecks: [diskSpaceCheck(serving, config.data, undefined), bucketInventoryCheck(store)],
+    metrics: {
+      difference: () => store.difference,
+      cacheReads: () => store.cacheReads,
+      freeBytes: async () => (await diskSpaceOf(config.data)).freeBytes,
+    },
+    hasPeers: () => config.meta !== 'level',
+    freeBytes: async () => limits.bucketCapacityBytes,
+    openOutboards: () => sweptOutboards(store, bucketDirectory(config.data), random),
+    openScrubber: async () => ({ scrubber: onDemandScrubber(store), damaged: store }),
+  };
+}
+
+/** One server evicts for all. Only live bytes count, since the packer reclaims dead ones in the background. */
+function evictedBucket(store: BucketStore): EvictedStore {
+  return {
+    list: (options) => store.list(options),
+    get liveBytes() {
+      return store.bytesToWatch;
+    },
+    deadBytes: () => 0,
+    // Every eviction goes through the two-phase delete, so the evictor never deletes directly.
+    evict: async (hashes) => hashes.map(() => false),
+    async compact() {},
+  };
+}
+
+/** A bucket is scrubbed only on request: the provider checks its own disks, and reads cost money. */
+function onDemandScrubber(store: BucketStore): Scrubbing['scrubber'] {
+  let unreadable = 0;
+  return {
+    get state() {
+      const { checkedSince } = store;
+      return { checkedSince, checkedPart: checkedSince > 0 ? 1 : 0, damaged: store.damagedCount, unreadable };
+    },
+    checkedSince: () => store.checkedSince || undefined,
+    async scrubNow(options = {}) {
+      const scrubbed = await store.scrub(options);
+      unreadable = scrubbed.unreadable;
+      return scrubbed;
+    },
+    start() {},
+    async close() {},
+  };
+}

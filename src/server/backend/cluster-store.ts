@@ -1,0 +1,41 @@
+// The store over all replicas of a cluster. The main thread and each worker build their own, over their view of the local
+// replica, and talk to the other nodes directly.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import type { Random } from '../../base/random.js';
+import type { KvStore } from '../../meta/kv.js';
+import { NodeStores } from '../../store/replicated/peers/node-stores.js';
+import { FollowedMap } from '../../store/replicated/placement/followed-map.js';
+import { StaleMarks } from '../../store/replicated/placement/stale-marks.js';
+import { Tombstones } from '../../store/replicated/quorum/tombstones.js';
+import { ReadReportingStore } from '../../store/replicated/read-reporting-store.js';
+import { ReplicatedStore } from '../../store/replicated/replicated-store.js';
+import type { ServerConfig } from '../config/config.js';
+import type { OpenedNodes } from '../open/follow-nodes.js';
+
+export interface ClusterStoreDeps<Local extends BlobStore> {
+  readonly config: Pick<ServerConfig, 'nodeId' | 'data' | 'cache'>;
+  readonly kv: Omit<KvStore, 'close'>;
+  readonly nodes: OpenedNodes;
+  readonly clock: Clock;
+  readonly random: Random;
+  localReplica(map: FollowedMap, behind: StaleMarks): Local;
+}
+
+export function clusterStore<Local extends BlobStore>(deps: ClusterStoreDeps<Local>) {
+  const { config, kv, clock, random } = deps;
+  const { rows, nodes, peers } = deps.nodes;
+  const self = config.nodeId;
+  const map = new FollowedMap({ self, rows, nodes });
+  const behind = new StaleMarks({ kv, map, clock });
+  const own = deps.localReplica(map, behind);
+  const stores = new NodeStores<BlobStore>({ of: (nodeId) => (nodeId === self ? own : peers.storeOf(nodeId)), clock });
+  const tombstones = new Tombstones({ kv, map, random });
+  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
+  const replicated = new ReplicatedStore({ map, nodes: stores, behind, tombstones, clock, freeBytes });
+  // A cache reports reads to the replicas, for their LRU eviction.
+  const clients: BlobStore = config.cache === undefined ? replicated : new ReadReportingStore(replicated, clock);
+  return { map, behind, own, stores, tombstones, replicated, clients };
+}

@@ -1,0 +1,78 @@
+// The backend of a single server: the local store in its data directory.
+
+import { freemem } from 'node:os';
+import { BatchingStore } from '../../base/batching-store.js';
+import type { BlobStore } from '../../base/blob-store.js';
+import { diskSpaceOf } from '../../base/node/disk-space.js';
+import { nodeFileSystem } from '../../lib/log/node-file-system.js';
+import { dropStaleAlone, StaleKeyRecords, type StaleKeyRecordsDeps } from '../../names/reference/stale-key-records.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import { Outboards } from '../../store/cas/outboards/outboards.js';
+import { Scrubber } from '../../store/cas/scrub/scrubber.js';
+import { scrubFile } from '../../store/cas/scrub-record.js';
+import { diskSpaceCheck } from '../health/node-checks.js';
+import { knownMetadataFile } from '../open/known-metadata-file.js';
+import { type Backend, type BackendDeps, keyRecordsOf } from './backend.js';
+import { localOutboards } from './outboards.js';
+
+export function localBackend(deps: BackendDeps, store: LocalStore): Backend {
+  const { config, logger, clock, random, serving } = deps;
+  const freeBytes = async () => (await diskSpaceOf(config.data)).freeBytes;
+  const cleaner = keyRecordCleaner(deps, store, (found) =>
+    dropStaleAlone(store.keyRecords, (blob) => store.has(blob), found),
+  );
+  return {
+    ...{ blobs: new BatchingStore(store), nodeStore: store, disk: store, replication: undefined },
+    keyRecords: { ...keyRecordsOf(store.keyRecords), cleaner },
+    gc: {
+      twoPhaseDelete: () => undefined,
+      listCandidates: (options) => store.list(options),
+      evicted: store,
+      knownMetadata: knownMetadataFile(config.data),
+    },
+    healthChecks: [diskSpaceCheck(serving, config.data, store)],
+    metrics: { freeBytes },
+    hasPeers: () => false,
+    freeBytes,
+    openOutboards: () => localOutboards(store, config.data, random),
+    openScrubber: async (background) => ({
+      scrubber: await Scrubber.open({
+        ...{ store, clock, background, place: scrubFile(nodeFileSystem, config.data) },
+        checkKeyRecords: (firstByte) => store.keyRecords.check(firstByte),
+        report: (level, message, details) => logger[level](details, message),
+      }),
+      damaged: store,
+    }),
+  };
+}
+
+export function keyRecordCleaner(
+  { clock, logger }: BackendDeps,
+  store: LocalStore,
+  dropStale: StaleKeyRecordsDeps['dropStale'],
+): StaleKeyRecords {
+  return new StaleKeyRecords({
+    ...{ keyRecords: store.keyRecords, clock, deletedCount: () => store.deletedCount, dropStale },
+    onFailed: (err) => logger.warn({ err }, 'removing the key records of deleted blobs failed'),
+  });
+}
+
+/** The backend for a store that the caller of `startServer` injects, as tests do. It ends with the process. */
+export function injectedBackend(store: BlobStore): Backend {
+  return {
+    blobs: new BatchingStore(store),
+    ...{ nodeStore: store, keyRecords: undefined, disk: undefined, replication: undefined },
+    gc: {
+      twoPhaseDelete: () => undefined,
+      listCandidates: (options) => store.list(options),
+      evicted: undefined,
+      knownMetadata: { read: async () => undefined, write: async () => {} },
+    },
+    healthChecks: [],
+    metrics: {},
+    hasPeers: () => false,
+    freeBytes: async () => freemem(),
+    openOutboards: () => new Outboards(store),
+    openScrubber: async () => undefined,
+  };
+}

@@ -1,0 +1,78 @@
+// Chooses the backend that the configuration names, and opens it together with the metadata.
+
+import type { BlobStore } from '../../base/blob-store.js';
+import type { BlobHash } from '../../base/digest.js';
+import type { Tracer } from '../../base/tracer.js';
+import { Leases } from '../../store/gc/leases.js';
+import type { RetainingStore } from '../../store/gc/retaining-store.js';
+import type { HealthMonitor } from '../health/health-monitor.js';
+import { openBucket } from '../open/open-bucket.js';
+import type { Cache } from '../open/open-cache.js';
+import type { OpenedMetadata } from '../open/open-metadata.js';
+import { type OpenStoresDeps, openMetadataFor, openServedStores } from '../open/open-stores.js';
+import type { ThisNode } from '../open/this-node.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
+import type { Backend, BackendDeps } from './backend.js';
+import { bucketBackend } from './bucket-backend.js';
+import { injectedBackend, localBackend } from './local-backend.js';
+import { replicatedBackend } from './replicated-backend.js';
+import { openReplication } from './replication.js';
+
+export interface StorageDeps extends BackendDeps, Pick<OpenStoresDeps, 'setReadOnly' | 'onWaiting'> {
+  readonly tracer: Tracer | undefined;
+  readonly monitor: Pick<HealthMonitor, 'add'>;
+  readonly cache: Cache | undefined;
+  readonly numbers: SharedNumbers;
+  readonly voter: DeleteVoter;
+}
+
+export interface Storage {
+  readonly metadata: OpenedMetadata;
+  /** The store that was opened. The caller closes it after the metadata. */
+  readonly store: Pick<BlobStore, 'close'>;
+  /** A second step, because a replica needs the other nodes, which are read from the metadata. */
+  openBackend(nodes: ThisNode): Promise<Backend>;
+}
+
+export async function openStorage(deps: StorageDeps): Promise<Storage> {
+  const { config, cache, numbers, voter } = deps;
+  const { bucket, store: injected } = config;
+  const findHeld = (blobs: readonly BlobHash[]) => voter.findHeld(blobs);
+  if (bucket !== undefined) {
+    const opened = await openBucket({ ...deps, bucket, findHeld, use: cache?.use });
+    return { ...opened, openBackend: async () => bucketBackend(deps, opened) };
+  }
+  if (injected !== undefined) {
+    const metadata = await openMetadataFor(injected, deps);
+    return { store: injected, metadata, openBackend: async () => injectedBackend(injected) };
+  }
+  const { store, metadata } = await openServedStores({ ...deps, quota: cache?.evictor });
+  const openBackend = async (nodes: ThisNode) => {
+    if (config.meta === 'level') return localBackend(deps, store);
+    const replication = await openReplication({
+      ...{ ...deps, store, kv: metadata.kv, members: metadata.members, nodes, findHeld },
+      leases: cache && new Leases(cache.leases),
+      pendingDeletesCount: numbers.pendingDeletes,
+      onReplicated: () => Atomics.store(numbers.isReplicated, 0, 1),
+    });
+    return replicatedBackend(deps, store, replication);
+  };
+  return { store, metadata, openBackend };
+}
+
+/**
+ * This server's vote in the two-phase deletes of other servers. They can ask as soon as the backend is open, before the store
+ * stack exists. Until then this server has no clients, and so holds no blob.
+ */
+export class DeleteVoter {
+  #stack: Pick<RetainingStore, 'findHeld'> | undefined;
+
+  attach(stack: Pick<RetainingStore, 'findHeld'>): void {
+    this.#stack = stack;
+  }
+
+  /** Returns the blobs that must not be deleted, because a client or a write in flight on this server holds them. */
+  async findHeld(blobs: readonly BlobHash[]): Promise<BlobHash[]> {
+    return (await this.#stack?.findHeld(blobs)) ?? [];
+  }
+}

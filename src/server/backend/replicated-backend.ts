@@ -1,0 +1,40 @@
+// The backend of a node that shares its metadata with others: the local store as one replica among several. Until the
+// cluster has a placement, it behaves like the local backend.
+
+import type { BlobHash } from '../../base/digest.js';
+import { dropStaleAlone } from '../../names/reference/stale-key-records.js';
+import type { LocalStore } from '../../store/cas/local-store.js';
+import { comparisonCheck } from '../health/node-checks.js';
+import { type Backend, type BackendDeps, forwardKeyRecords } from './backend.js';
+import { keyRecordCleaner, localBackend } from './local-backend.js';
+import type { Replication } from './replication.js';
+
+export function replicatedBackend(deps: BackendDeps, disk: LocalStore, replication: Replication): Backend {
+  const local = localBackend(deps, disk);
+  const { own, replicated, groups, dropStale } = replication.clusterNotes;
+  const onDisk = { find: (blobs: readonly BlobHash[]) => own.findReferences(blobs) };
+  const anywhere = {
+    find: (blobs: readonly BlobHash[]) => (replication.isReplicated ? replicated : own).findReferences(blobs),
+  };
+  return {
+    ...local,
+    ...{ blobs: replication.store, nodeStore: replication.own, replication },
+    keyRecords: {
+      ...forwardKeyRecords(() => (replication.isReplicated ? replicated : disk.keyRecords)),
+      list: (after, limit) => (replication.isReplicated ? groups.list(after) : local.keyRecords!.list(after, limit)),
+      // Without gateways an explicit delete should not wait for other nodes, or fail with them.
+      referenced: deps.config.gateways.length > 0 ? anywhere : onDisk,
+      referencedAnywhere: anywhere,
+      cleaner: keyRecordCleaner(deps, disk, (found) =>
+        replication.isReplicated ? dropStale(found) : dropStaleAlone(disk.keyRecords, (blob) => disk.has(blob), found),
+      ),
+    },
+    gc: {
+      ...local.gc,
+      twoPhaseDelete: () => (replication.isReplicated ? replication.sweeps : undefined),
+      listCandidates: replication.listCandidates,
+    },
+    healthChecks: [comparisonCheck(replication), ...local.healthChecks],
+    hasPeers: () => replication.isReplicated,
+  };
+}

@@ -1,0 +1,68 @@
+// The store stack: the decorators that every request of a client passes on its way to the backend. The main thread and each
+// worker build theirs with the same function. From top to bottom:
+//
+//   MaintenanceStore   refuses writes while the node is in maintenance
+//   MeteredStore       measures each call for the metrics
+//   delete guard       main thread: RetainingStore, which refuses to delete a blob that a GC root references
+//                      worker: DelegatedDeletes, which sends each delete to the main thread's guard
+//   LeasingStore       grants leases (in a cache) and records holds, both in memory that all threads share
+//   backend            see below
+//
+//   backend      main thread                                   worker
+//   local        BatchingStore → LocalStore                    UnreplicatedStore → SharedStore → main thread commits
+//   replicated   ReplicatedStore → LocalReplica → LocalStore   ReplicatedStore → LocalReplicaProxy → SharedStore
+//                                → RemoteStore, for each peer                  → RemoteStore, for each peer
+//   bucket       BatchingStore → BucketStore                   (a bucket has no workers)
+//
+// A replicated cache has a ReadReportingStore above its ReplicatedStore. Until a cluster has its first placement, a node that
+// already stores blobs uses UnreplicatedStore → LocalStore instead. Calls of other nodes skip the stack, and go to
+// `Backend.nodeStore`.
+
+import type { Metrics } from '../../api/metrics/metrics.js';
+import type { BlobStore, DeleteOptions } from '../../base/blob-store.js';
+import type { Clock } from '../../base/clock.js';
+import type { BlobHash } from '../../base/digest.js';
+import { ForwardingStore } from '../../base/forwarding-store.js';
+import { MaintenanceStore } from '../../cluster/maintenance-store.js';
+import { MeteredStore } from '../../store/cas/metered-store.js';
+import { Leases, type SharedLeases } from '../../store/gc/leases.js';
+import { LeasingStore } from '../../store/gc/leasing-store.js';
+import type { SharedNumbers } from '../threads/shared-numbers.js';
+
+export interface StoreStackDeps<Guard extends BlobStore> {
+  readonly backend: BlobStore;
+  readonly numbers: Pick<SharedNumbers, 'leases' | 'holds'>;
+  readonly clock: Clock;
+  readonly metrics: Pick<Metrics, 'observeStore'>;
+  guardDeletes(store: BlobStore): Guard;
+  /** Throws during maintenance. Undefined in a worker whose writes the main thread commits, and checks. */
+  readonly refuseWrites: (() => void) | undefined;
+}
+
+export function storeStack<Guard extends BlobStore>(deps: StoreStackDeps<Guard>): { store: BlobStore; guard: Guard } {
+  const { backend, numbers, clock, metrics, refuseWrites } = deps;
+  const leases = numbers.leases && new Leases(numbers.leases);
+  const leasing = new LeasingStore({ store: backend, leases, holds: numbers.holds });
+  const guard = deps.guardDeletes(leasing);
+  const metered = new MeteredStore({ store: guard, clock, observe: metrics.observeStore });
+  return { store: refuseWrites ? new MaintenanceStore(metered, { refuseWrites }) : metered, guard };
+}
+
+/** A worker's delete guard. Only the main thread knows the GC roots. */
+export class DelegatedDeletes extends ForwardingStore {
+  readonly #mainThread: Pick<BlobStore, 'delete'>;
+
+  constructor(store: BlobStore, mainThread: Pick<BlobStore, 'delete'>) {
+    super(store);
+    this.#mainThread = mainThread;
+  }
+
+  override delete(hashes: readonly BlobHash[], options?: DeleteOptions): Promise<boolean[]> {
+    return this.#mainThread.delete(hashes, options);
+  }
+}
+
+/** Returns when the leases that are granted now expire, in milliseconds of Unix time. Undefined unless the server is a cache. */
+export function keptUntil(clock: Clock, leases: SharedLeases | undefined): (() => number) | undefined {
+  return leases && (() => clock.now() + 1000 * leases.seconds);
+}
