@@ -1,4 +1,4 @@
-// How a file is to be cut, as configurations, requests and stored sessions say it.
+// The chunking parameters of a file, as they appear in configuration, requests and stored upload sessions.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -10,20 +10,23 @@ export type Chunking =
   | { readonly kind: 'fastcdc'; readonly averageBytes: number }
   | { readonly kind: 'fixed'; readonly chunkBytes: number };
 
-/** As the remote-execution API recommends. */
+/** The parameters that the Remote Execution API recommends. */
 export const defaultChunking = { kind: 'fastcdc', averageBytes: 512 * 1024 } as const satisfies Chunking;
 
-/** Makes a cutter that is at the start of a chunk. `invalid_argument` when a size is not allowed. */
+/** Creates a chunker, positioned at the start of a chunk. Throws `invalid_argument` for an invalid size. */
 export function createCutter(chunking: Chunking): Cutter {
   if (chunking.kind === 'fastcdc') return new FastCdcCutter(fastCdcSizes(chunking.averageBytes));
   const { chunkBytes } = chunking;
   if (!Number.isInteger(chunkBytes) || chunkBytes < 1 || chunkBytes > limits.fixedChunkBytesMax) {
-    throw new CairnError('invalid_argument', `${chunkBytes} is no chunk size from 1 to ${limits.fixedChunkBytesMax}`);
+    throw new CairnError(
+      'invalid_argument',
+      `chunk size must be an integer from 1 to ${limits.fixedChunkBytesMax}, not ${chunkBytes}`,
+    );
   }
   return new FixedCutter(chunkBytes);
 }
 
-/** The longest file that is one chunk, whatever its bytes are. */
+/** The largest file that is always a single chunk, whatever its content. */
 export function uncutBytesMax(chunking: Chunking): number {
   return chunking.kind === 'fastcdc' ? fastCdcSizes(chunking.averageBytes).min : chunking.chunkBytes;
 }

@@ -1,26 +1,27 @@
-// Finds where chunks end. A cutter is given a stream from its start, or from any cut on; how the stream is split does not matter.
+// The chunker interface, which finds chunk boundaries. A cutter may start at the beginning of a stream or at any
+// boundary. Its result does not depend on how the input is split into pieces.
 
 import { assert } from '../../base/errors.js';
 
-/** Keeps state for the current chunk alone: the next one begins from nothing. */
+/** Keeps state only for the current chunk. */
 export interface Cutter {
   /**
-   * Takes the next bytes, and returns how many of them, from the first on, belong to the current chunk for certain; `ended` then
-   * says whether the chunk ends there. If it does not, at most one byte is left over, which the caller must pass again with more.
+   * Consumes input and returns how many leading bytes certainly belong to the current chunk; `ended` then says whether
+   * the chunk ends there. If not, at most one byte is left over, which the caller must pass again with more input.
    */
   advance(bytes: Uint8Array): number;
-  /** The last `advance` found the chunk's end. */
+  /** Whether the last `advance` found a boundary. */
   readonly ended: boolean;
 }
 
-/** Bytes of one chunk. */
+/** Consecutive bytes of one chunk. */
 export interface Piece {
   readonly bytes: Uint8Array;
-  /** The chunk ends after them. */
+  /** Whether the chunk ends after these bytes. */
   readonly ends: boolean;
 }
 
-/** Turns pieces of a stream into pieces of chunks. Holds at most one byte. */
+/** Splits the pieces of a stream at chunk boundaries. Buffers at most one byte. */
 export class StreamCutter {
   readonly #cutter: Cutter;
   #held: number | undefined;
@@ -29,7 +30,9 @@ export class StreamCutter {
     this.#cutter = cutter;
   }
 
-  /** Must be iterated to the end. The pieces lie in `bytes`, except for one that begins with the held byte. */
+  /**
+   * Must be iterated to the end. The results are views of `bytes`, except for one that starts with the buffered byte.
+   */
   *push(bytes: Uint8Array): Generator<Piece> {
     for (let from = 0; from < bytes.length; ) {
       const held = this.#held;
@@ -41,14 +44,14 @@ export class StreamCutter {
         from += held === undefined ? taken : Math.max(0, taken - 1);
         yield { bytes: here.subarray(0, taken), ends };
       } else {
-        assert(here.length === 1, 'two bytes are enough to go on');
+        assert(here.length === 1, 'two bytes are enough to advance');
         this.#held = here[0]!;
         from += 1;
       }
     }
   }
 
-  /** The held byte, if there is one: it belongs to the current chunk if the stream ends now. */
+  /** Returns the buffered byte, if any. At the end of the stream it belongs to the current chunk. */
   rest(): Uint8Array {
     return this.#held === undefined ? new Uint8Array(0) : Uint8Array.of(this.#held);
   }

@@ -1,7 +1,7 @@
-// FastCDC, the version of 2020 (Xia et al., "The Design of Fast Content-Defined Chunking"), with the
-// parameters of the remote-execution API: a chunk ends where a hash of its bytes so far has certain bits at
-// zero. Before the average length more bits must be zero than after it (normalization), so that lengths stay
-// near the average. An edit changes the chunks it touches; soon after it the borders are the same as before.
+// Content-defined chunking with FastCDC 2020 (Xia et al., "The Design of Fast Content-Defined Chunking"), using the
+// parameters of the Remote Execution API. A chunk ends where the masked bits of a rolling hash are zero. The mask has
+// more bits before the average size than after it (normalization), which keeps sizes near the average. An edit changes
+// only nearby chunks, since boundaries resynchronize soon after it.
 
 import { assert, CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -20,11 +20,14 @@ export interface FastCdcSizes {
 
 const normalization = 2;
 
-/** `invalid_argument` unless the average is a power of two that the algorithm is defined for. */
+/** Throws `invalid_argument` unless the average is a power of two in the supported range. */
 export function fastCdcSizes(average: number): FastCdcSizes {
   const { cdcAverageBytesMin: least, cdcAverageBytesMax: most } = limits;
   if (!Number.isInteger(Math.log2(average)) || average < least || average > most) {
-    throw new CairnError('invalid_argument', `${average} is no power of two from ${least} to ${most}`);
+    throw new CairnError(
+      'invalid_argument',
+      `average chunk size must be a power of two from ${least} to ${most}, not ${average}`,
+    );
   }
   return { min: average / 4, average, max: average * 4 };
 }
@@ -37,7 +40,7 @@ export class FastCdcCutter implements Cutter {
   #length = 0;
   #ended = false;
 
-  /** Sizes are rounded down to even ones, as in the reference implementation, which looks at bytes in pairs. */
+  /** Sizes are rounded down to even numbers, as in the reference implementation, which processes bytes in pairs. */
   constructor({ min, average, max }: FastCdcSizes, hash: GearHash = createGearHash()) {
     assert(min < average && average < max, 'sizes are in order');
     this.#sizes = { min: even(min), average: even(average), max: even(max) };
@@ -55,10 +58,10 @@ export class FastCdcCutter implements Cutter {
   advance(bytes: Uint8Array): number {
     this.#ended = false;
     const { min, average, max } = this.#sizes;
-    // No chunk ends before its minimum, so the bytes up to there are skipped.
+    // No chunk ends before the minimum size, so those bytes are not hashed.
     let at = Math.min(bytes.length, Math.max(0, min - this.#length));
-    at = this.#look(bytes, at, average, this.#strict);
-    if (!this.#ended) at = this.#look(bytes, at, max, this.#lax);
+    at = this.#scan(bytes, at, average, this.#strict);
+    if (!this.#ended) at = this.#scan(bytes, at, max, this.#lax);
     this.#length += at;
     if (this.#length === max) this.#ended = true;
     if (this.#ended) {
@@ -68,8 +71,8 @@ export class FastCdcCutter implements Cutter {
     return at;
   }
 
-  /** Looks for a border from `from` on, while the chunk is shorter than `until`. Returns where it stopped. */
-  #look(bytes: Uint8Array, from: number, until: number, mask: Halves): number {
+  /** Scans for a boundary starting at `from`, while the chunk is shorter than `until`. Returns where it stopped. */
+  #scan(bytes: Uint8Array, from: number, until: number, mask: Halves): number {
     const length = this.#length + from;
     if (length < this.#sizes.min || length >= until) return from;
     const end = from + even(Math.min(bytes.length - from, until - length));

@@ -1,4 +1,4 @@
-// Cuts chunks of one length; the last one may be shorter.
+// Fixed-size chunking. The last chunk may be shorter.
 
 import type { Cutter } from './cutter.js';
 

@@ -1,6 +1,6 @@
-// The constants of FastCDC 2020: a 64-bit number for each byte, and masks by their number of bits. The
-// numbers are the first 8 bytes, big-endian, of the MD5 of that byte repeated 64 times; the masks are those
-// of the reference implementations. Neither may change, or equal files would be cut into different chunks.
+// The constants of FastCDC 2020: a 64-bit Gear value per byte, and masks by bit count. Each value is the first 8 bytes,
+// big-endian, of the MD5 of that byte repeated 64 times; the masks are those of the reference implementations. Neither
+// may change, or identical files would be chunked differently.
 
 import { assert } from '../../base/errors.js';
 
@@ -33,19 +33,19 @@ const gearText = [
   'jj5CIdNhRBPvFNDYa/GiLOHYMNPxbF3bqr0rKkUVBOE=',
 ].join('');
 
-/** A number of 64 bits as two of 32: shifts and sums of both halves need no BigInt. */
+/** A 64-bit number as two 32-bit halves, which avoids BigInt. */
 export interface Halves {
   readonly high: number;
   readonly low: number;
 }
 
-/** `table[byte]`, with the high and the low halves of the numbers in an array each. */
+/** The Gear value of each byte, with high and low halves in separate arrays. */
 export interface GearTable {
   readonly high: Uint32Array;
   readonly low: Uint32Array;
 }
 
-/** The table, with every number's low and high half XORed with the seed, as the reference does it. */
+/** Returns the table with every value XORed with the seed, as in the reference implementation. */
 export function gearTable(seed = 0n): GearTable {
   const bytes = Uint8Array.from(atob(gearText), (character) => character.charCodeAt(0));
   const view = new DataView(bytes.buffer);
@@ -55,10 +55,10 @@ export function gearTable(seed = 0n): GearTable {
   return { high, low };
 }
 
-/** The table that files are cut with. */
+/** The unseeded table, used to chunk all files. */
 export const standardGear: GearTable = gearTable();
 
-/** Masks with 5 to 25 bits set, in this order. None has its highest bit set. */
+/** Masks with 5 to 25 bits set, in that order. The top bit is never set. */
 const masks: readonly bigint[] = [
   0x0000000001804110n,
   0x0000000001803110n,

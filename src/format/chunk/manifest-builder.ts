@@ -1,5 +1,5 @@
-// Builds a manifest from its chunks in order, bottom-up, holding one open node for each level. A node is stored as soon as it
-// is full, so that memory does not grow with the file. `save` and `restore` let another builder continue with the open nodes.
+// Builds a manifest bottom-up from a file's chunks, with one open node per level. A node is stored as soon as it is
+// full, so memory does not grow with the file. `save` and `restore` let another builder resume from the open nodes.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -11,13 +11,13 @@ import {
   decodeManifestNode,
   encodeBranch,
   encodeLeaf,
+  type ManifestChild,
   type ManifestNode,
-  type ManifestPart,
   sumOf,
 } from './manifest-node.js';
 
 export interface Manifest {
-  /** The root's blob. */
+  /** The hash of the root node. */
   readonly root: BlobHash;
   readonly bytes: number;
   readonly chunkCount: number;
@@ -26,9 +26,9 @@ export interface Manifest {
 export class ManifestBuilder {
   readonly #store: Pick<BlobStore, 'write'>;
   #chunks: Chunk[] = [];
-  /** The open nodes of the levels from 1 on. */
-  #branches: ManifestPart[][] = [];
-  /** Nodes stored since the last call of `add` or `finish` began: no other node may name them yet. */
+  /** The open node of each level from 1 up. */
+  #branches: ManifestChild[][] = [];
+  /** Nodes stored since the last `add` or `finish` began, which may not be referenced by a parent yet. */
   #nodes: BlobHash[] = [];
 
   constructor(store: Pick<BlobStore, 'write'>) {
@@ -37,10 +37,10 @@ export class ManifestBuilder {
 
   get bytes(): number {
     const whole = this.#branches.flat();
-    return sumOf(whole, (part) => part.bytes) + sumOf(this.#chunks, ({ digest }) => digest.size);
+    return sumOf(whole, (child) => child.bytes) + sumOf(this.#chunks, ({ digest }) => digest.size);
   }
 
-  /** Resolves when the nodes that it stored, if any, are durable. Calls must not overlap. */
+  /** Resolves when any nodes that it stored are durable. Calls must not overlap. */
   async add(chunk: Chunk): Promise<void> {
     this.#chunks.push(chunk);
     this.#nodes = [];
@@ -48,19 +48,19 @@ export class ManifestBuilder {
     if (this.#chunks.length <= countMax) return;
     const leaf = await this.#storeLeaf(this.#chunks.slice(0, countMax));
     this.#chunks.splice(0, countMax);
-    await this.#addPart(1, leaf);
+    await this.#addChild(1, leaf);
   }
 
-  async #addPart(level: number, part: ManifestPart): Promise<void> {
+  async #addChild(level: number, child: ManifestChild): Promise<void> {
     if (level >= limits.manifestHeightMax) throw new CairnError('too_large', 'the file has too many chunks');
     this.#branches[level - 1] ??= [];
     const open = this.#branches[level - 1]!;
-    open.push(part);
+    open.push(child);
     const countMax = limits.manifestRowsCountMax;
     if (open.length <= countMax) return;
     const branch = await this.#storeBranch(level, open.slice(0, countMax));
     open.splice(0, countMax);
-    await this.#addPart(level + 1, branch);
+    await this.#addChild(level + 1, branch);
   }
 
   /** Stores the open nodes. No chunk may be added afterwards. */
@@ -68,7 +68,7 @@ export class ManifestBuilder {
     this.#nodes = [];
     let last = await this.#storeLeaf(this.#chunks);
     for (let level = 1; level <= this.#branches.length; level++) {
-      await this.#addPart(level, last);
+      await this.#addChild(level, last);
       last = await this.#storeBranch(level, this.#branches[level - 1]!);
     }
     const { node, bytes, chunkCount } = last;
@@ -76,8 +76,8 @@ export class ManifestBuilder {
   }
 
   /**
-   * All chunks so far, in order: first those below stored nodes, then those in the open leaf. `nodes` are stored nodes
-   * that no other node may name yet. At any moment, these three cover every blob that the manifest needs.
+   * The manifest so far: `stored` subtrees in order, then the chunks of the `open` leaf. `nodes` are stored nodes that
+   * may have no parent yet. Together they always cover every blob that the manifest references, as GC requires.
    */
   get soFar(): {
     readonly stored: readonly Manifest[];
@@ -92,7 +92,7 @@ export class ManifestBuilder {
     };
   }
 
-  /** Encodes the open nodes, one for each level, each with its length in front. */
+  /** Encodes the open node of each level, each with a length prefix. */
   save(): Uint8Array {
     const nodes = [encodeLeaf(this.#chunks)];
     for (const [i, parts] of this.#branches.entries()) nodes.push(encodeBranch(i + 1, parts));
@@ -107,7 +107,7 @@ export class ManifestBuilder {
     return saved;
   }
 
-  /** Continues from what `save` returned. `corrupt` when `saved` is something else. */
+  /** Resumes from the output of `save`. Throws `corrupt` if it is invalid. */
   static restore(store: Pick<BlobStore, 'write'>, saved: Uint8Array): ManifestBuilder {
     const builder = new ManifestBuilder(store);
     for (const node of savedNodes(saved)) {
@@ -117,7 +117,7 @@ export class ManifestBuilder {
     return builder;
   }
 
-  async #storeLeaf(chunks: readonly Chunk[]): Promise<ManifestPart> {
+  async #storeLeaf(chunks: readonly Chunk[]): Promise<ManifestChild> {
     return this.#storeNode(
       encodeLeaf(chunks),
       sumOf(chunks, ({ digest }) => digest.size),
@@ -125,17 +125,17 @@ export class ManifestBuilder {
     );
   }
 
-  async #storeBranch(level: number, parts: readonly ManifestPart[]): Promise<ManifestPart> {
-    const bytes = sumOf(parts, (part) => part.bytes);
+  async #storeBranch(level: number, parts: readonly ManifestChild[]): Promise<ManifestChild> {
+    const bytes = sumOf(parts, (child) => child.bytes);
     return this.#storeNode(
       encodeBranch(level, parts),
       bytes,
-      sumOf(parts, (part) => part.chunkCount),
+      sumOf(parts, (child) => child.chunkCount),
     );
   }
 
-  async #storeNode(encoded: Uint8Array, bytes: number, chunkCount: number): Promise<ManifestPart> {
-    assert(encoded.length <= limits.manifestNodeBytesMax, 'a node has at most so many rows');
+  async #storeNode(encoded: Uint8Array, bytes: number, chunkCount: number): Promise<ManifestChild> {
+    assert(encoded.length <= limits.manifestNodeBytesMax, 'a node does not exceed its row limit');
     const digest = digestBlob(encoded);
     this.#nodes.push(digest.hash);
     await this.#store.write(encoded, { expect: digest, collectable: true });
@@ -143,15 +143,14 @@ export class ManifestBuilder {
   }
 }
 
-/** Decodes the open nodes that `ManifestBuilder.save` returned, from the leaf up. `corrupt` when `saved` is something else. */
+/** Decodes the output of `ManifestBuilder.save`, leaf first. Throws `corrupt` if it is invalid. */
 export function savedNodes(saved: Uint8Array): ManifestNode[] {
   const nodes: ManifestNode[] = [];
   const view = new DataView(saved.buffer, saved.byteOffset, saved.length);
   for (let at = 0; at < saved.length; ) {
     const end = at + 4 + (at + 4 <= saved.length ? view.getUint32(at, true) : 0);
     const node = decodeManifestNode(saved.slice(at + 4, end));
-    if (end > saved.length || node.level !== nodes.length)
-      throw new CairnError('corrupt', 'not the start of a manifest');
+    if (end > saved.length || node.level !== nodes.length) throw new CairnError('corrupt', 'invalid partial manifest');
     nodes.push(node);
     at = end;
   }

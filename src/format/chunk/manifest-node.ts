@@ -1,7 +1,7 @@
-// The bytes of a manifest's nodes (docs/FORMATS.md, "Manifests"). Leaves list chunks; branches list nodes of the
-// level below, each with the number of bytes and chunks below it. There is one encoding for a list of chunks:
-// every node but the last of its level has `manifestRowsCountMax` rows. `decodeManifestNode` accepts only what
-// `encodeLeaf` and `encodeBranch` write; `ManifestReader` checks that a child is what its parent says.
+// The encoding of manifest nodes (docs/reference/formats.md). Leaves list chunks; branches list nodes of the level
+// below, each with its byte and chunk count. The encoding of a chunk list is canonical: every node but the last of its
+// level has `manifestRowsCountMax` rows. `decodeManifestNode` accepts only what `encodeLeaf` and `encodeBranch` write;
+// `ManifestReader` checks each child against its parent.
 
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -9,25 +9,25 @@ import { limits } from '../../base/limits.js';
 import type { Chunk } from './chunk.js';
 
 /** A child of a branch. */
-export interface ManifestPart {
+export interface ManifestChild {
   readonly node: BlobHash;
-  /** Bytes of the file below it. */
+  /** File bytes in the subtree. */
   readonly bytes: number;
-  /** Chunks below it. */
+  /** Chunks in the subtree. */
   readonly chunkCount: number;
 }
 
 export type ManifestNode = { readonly bytes: number; readonly chunkCount: number } & (
   | { readonly level: 0; readonly chunks: readonly Chunk[] }
-  | { readonly level: number; readonly parts: readonly ManifestPart[] }
+  | { readonly level: number; readonly parts: readonly ManifestChild[] }
 );
 
-/** `CMAN` when read as text. */
+/** `CMAN` in ASCII. */
 const magic = 0x4e414d43;
 const version = 1;
 const headBytes = 24;
 const chunkRowBytes = 2 * hashLength + 8;
-const partRowBytes = hashLength + 16;
+const childRowBytes = hashLength + 16;
 
 export function encodeLeaf(chunks: readonly Chunk[]): Uint8Array {
   const writer = new NodeWriter(0, chunks.length, chunkRowBytes);
@@ -43,16 +43,16 @@ export function encodeLeaf(chunks: readonly Chunk[]): Uint8Array {
 }
 
 /** `level` is 1 or more. */
-export function encodeBranch(level: number, parts: readonly ManifestPart[]): Uint8Array {
-  const writer = new NodeWriter(level, parts.length, partRowBytes);
+export function encodeBranch(level: number, parts: readonly ManifestChild[]): Uint8Array {
+  const writer = new NodeWriter(level, parts.length, childRowBytes);
   for (const { node, bytes, chunkCount } of parts) {
     writer.bytes(node);
     writer.number(bytes);
     writer.number(chunkCount);
   }
   return writer.finish(
-    sumOf(parts, (part) => part.bytes),
-    sumOf(parts, (part) => part.chunkCount),
+    sumOf(parts, (child) => child.bytes),
+    sumOf(parts, (child) => child.chunkCount),
   );
 }
 
@@ -60,7 +60,7 @@ export function sumOf<T>(items: readonly T[], value: (item: T) => number): numbe
   return items.reduce((sum, item) => sum + value(item), 0);
 }
 
-/** `corrupt` unless the bytes are the encoding of a node. The hashes in the result are views of `source`. */
+/** Throws `corrupt` unless the bytes are a valid node. The hashes in the result are views of `source`. */
 export function decodeManifestNode(source: Uint8Array): ManifestNode {
   const reader = new NodeReader(source);
   const { level, rows } = reader;
@@ -69,9 +69,9 @@ export function decodeManifestNode(source: Uint8Array): ManifestNode {
   const node: ManifestNode =
     level === 0
       ? { level: 0, bytes, chunkCount, chunks: Array.from({ length: rows }, (_, row) => reader.chunk(row)) }
-      : { level, bytes, chunkCount, parts: Array.from({ length: rows }, (_, row) => reader.part(row)) };
-  if (bytes !== bytesOf(node) || chunkCount !== countOf(node)) throw reader.failure('its sums are wrong');
-  if (!isFilled(node)) throw reader.failure('its children are not filled in order');
+      : { level, bytes, chunkCount, parts: Array.from({ length: rows }, (_, row) => reader.child(row)) };
+  if (bytes !== bytesOf(node) || chunkCount !== countOf(node)) throw reader.failure('its totals do not match its rows');
+  if (!isFilled(node)) throw reader.failure('a child has the wrong number of chunks');
   return node;
 }
 
@@ -80,15 +80,15 @@ function isFilled(node: ManifestNode): boolean {
   if ('chunks' in node) return true;
   const full = limits.manifestRowsCountMax ** node.level;
   const last = node.parts.at(-1)!.chunkCount;
-  return node.parts.slice(0, -1).every((part) => part.chunkCount === full) && last >= 1 && last <= full;
+  return node.parts.slice(0, -1).every((child) => child.chunkCount === full) && last >= 1 && last <= full;
 }
 
 function bytesOf(node: ManifestNode): number {
-  return 'chunks' in node ? sumOf(node.chunks, ({ digest }) => digest.size) : sumOf(node.parts, (part) => part.bytes);
+  return 'chunks' in node ? sumOf(node.chunks, ({ digest }) => digest.size) : sumOf(node.parts, (child) => child.bytes);
 }
 
 function countOf(node: ManifestNode): number {
-  return 'chunks' in node ? node.chunks.length : sumOf(node.parts, (part) => part.chunkCount);
+  return 'chunks' in node ? node.chunks.length : sumOf(node.parts, (child) => child.chunkCount);
 }
 
 class NodeWriter {
@@ -136,11 +136,12 @@ class NodeReader {
   constructor(source: Uint8Array) {
     this.#source = source;
     this.#view = new DataView(source.buffer, source.byteOffset, source.length);
-    if (source.length < headBytes || this.#view.getUint32(0, true) !== magic) throw this.failure('its head is missing');
+    if (source.length < headBytes || this.#view.getUint32(0, true) !== magic)
+      throw this.failure('its header is missing');
     if (this.#view.getUint8(4) !== version) throw this.failure(`version ${this.#view.getUint8(4)} is unknown`);
     this.level = this.#view.getUint8(5);
     this.rows = this.#view.getUint16(6, true);
-    const rowBytes = this.level === 0 ? chunkRowBytes : partRowBytes;
+    const rowBytes = this.level === 0 ? chunkRowBytes : childRowBytes;
     if (this.rows > limits.manifestRowsCountMax || this.level >= limits.manifestHeightMax) {
       throw this.failure('it is too large');
     }
@@ -156,8 +157,8 @@ class NodeReader {
     return { digest, sha256: this.#source.subarray(at + hashLength, at + 2 * hashLength) };
   }
 
-  part(row: number): ManifestPart {
-    const at = headBytes + row * partRowBytes;
+  child(row: number): ManifestChild {
+    const at = headBytes + row * childRowBytes;
     const node = toHash(this.#source.subarray(at, at + hashLength));
     return { node, bytes: this.number(at + hashLength), chunkCount: this.number(at + hashLength + 8) };
   }
@@ -169,6 +170,6 @@ class NodeReader {
   }
 
   failure(reason: string): CairnError {
-    return new CairnError('corrupt', `not a node of a manifest: ${reason}`);
+    return new CairnError('corrupt', `invalid manifest node: ${reason}`);
   }
 }

@@ -1,5 +1,5 @@
-// Lists the distinct nodes of a manifest, and so all blobs that a file is made of. A manifest may name one node many times; the walk
-// reads it once, so its cost follows the stored nodes and not the length of the file.
+// Walks the distinct nodes of a manifest, and thus all blobs of a file. A manifest may reference one node many times;
+// the walk reads it once, so its cost depends on the stored nodes and not on the file's length.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -10,18 +10,18 @@ import { loadManifestNode } from './manifest-reader.js';
 
 export interface FoundNode {
   readonly hash: BlobHash;
-  /** Undefined when the node is missing or damaged; what lies below it is then unknown. */
+  /** Undefined if the node is missing or damaged. Its subtree is then unknown. */
   readonly node: ManifestNode | undefined;
 }
 
 export interface ManifestWalk {
-  /** Replaces the walk's own record of visited nodes: must return true at most once for a node. False skips all below it. */
+  /** Replaces the walk's own visited set, so it must return true at most once per node. False skips the subtree. */
   readonly enters?: (node: BlobHash) => boolean;
   /** Ends the walk with `canceled`. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Yields each node once, after a node that names it. Yields to the event loop between nodes. */
+/** Yields each node once, after a parent of it. Yields to the event loop between nodes. */
 export async function* manifestNodes(
   store: Pick<BlobStore, 'open'>,
   root: BlobHash,
@@ -36,7 +36,7 @@ export async function* manifestNodes(
       throw error;
     });
     yield { hash, node };
-    if (node !== undefined && 'parts' in node) ahead.push(...node.parts.map((part) => part.node));
+    if (node !== undefined && 'parts' in node) ahead.push(...node.parts.map((child) => child.node));
   }
 }
 

@@ -1,12 +1,12 @@
-// The manifest of chunks that are all known, for clients: the same nodes as `ManifestBuilder` stores, which holds only the open ones.
+// Builds a manifest in memory from a complete chunk list, for clients. The nodes equal those of `ManifestBuilder`.
 
 import type { NamedBlob } from '../../base/blob-store.js';
 import type { Digest } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
 import type { Chunk } from './chunk.js';
-import { encodeBranch, encodeLeaf, type ManifestPart, sumOf } from './manifest-node.js';
+import { encodeBranch, encodeLeaf, type ManifestChild, sumOf } from './manifest-node.js';
 
-/** All nodes, each before its parent: the last one is the root. `digestOf` hashes a node. */
+/** Returns all nodes, children before parents, so the root is last. `digestOf` hashes a node. */
 export function manifestOf(chunks: readonly Chunk[], digestOf: (bytes: Uint8Array) => Digest): readonly NamedBlob[] {
   const nodes: NamedBlob[] = [];
   const add = (bytes: Uint8Array) => {
@@ -14,7 +14,7 @@ export function manifestOf(chunks: readonly Chunk[], digestOf: (bytes: Uint8Arra
     nodes.push({ digest, bytes });
     return digest.hash;
   };
-  let parts: ManifestPart[] = runsOf(chunks).map((run) => ({
+  let parts: ManifestChild[] = runsOf(chunks).map((run) => ({
     node: add(encodeLeaf(run)),
     bytes: sumOf(run, ({ digest }) => digest.size),
     chunkCount: run.length,
@@ -22,14 +22,14 @@ export function manifestOf(chunks: readonly Chunk[], digestOf: (bytes: Uint8Arra
   for (let level = 1; parts.length > 1; level++) {
     parts = runsOf(parts).map((run) => ({
       node: add(encodeBranch(level, run)),
-      bytes: sumOf(run, (part) => part.bytes),
-      chunkCount: sumOf(run, (part) => part.chunkCount),
+      bytes: sumOf(run, (child) => child.bytes),
+      chunkCount: sumOf(run, (child) => child.chunkCount),
     }));
   }
   return nodes;
 }
 
-/** What the nodes of a level have, one after the other. An empty file has a leaf, too. */
+/** Splits the rows of a level into nodes. An empty file gets one empty leaf. */
 function runsOf<Row>(rows: readonly Row[]): (readonly Row[])[] {
   const runs: (readonly Row[])[] = [];
   for (let at = 0; at === 0 || at < rows.length; at += limits.manifestRowsCountMax) {

@@ -1,6 +1,5 @@
-// Reads a manifest from a store: the chunks of a range of bytes, or those from a number on. Only the
-// nodes on the way are read, each checked against its parent. A node that does not match or is
-// missing is `corrupt`: a file that cannot be read as it was written is damaged, whatever the cause.
+// Reads a manifest's chunks from a store, by byte range or from an index. It reads only the nodes that it needs and
+// checks each against its parent. A missing or mismatched node is `corrupt`: whatever the cause, the file is damaged.
 
 import { yieldTurn } from '../../base/async/interruptible.js';
 import type { BlobStore } from '../../base/blob-store.js';
@@ -13,13 +12,13 @@ import type { Manifest } from './manifest-builder.js';
 import { decodeManifestNode, type ManifestNode } from './manifest-node.js';
 
 export interface PlacedChunk extends Chunk {
-  /** From 0. */
+  /** Zero-based. */
   readonly index: number;
-  /** Where the chunk begins in the file. */
+  /** The chunk's offset in the file. */
   readonly offset: number;
 }
 
-/** Where a part of the manifest begins. */
+/** The first chunk index and file offset of a subtree. */
 interface Position {
   readonly index: number;
   readonly offset: number;
@@ -31,13 +30,12 @@ export class ManifestReader {
   readonly #store: Pick<BlobStore, 'open'>;
   readonly #manifest: Manifest;
 
-  /** Nothing is read yet. */
   constructor(store: Pick<BlobStore, 'open'>, manifest: Manifest) {
     this.#store = store;
     this.#manifest = manifest;
   }
 
-  /** Chunks that hold some byte of the range, in order. */
+  /** Yields the chunks that overlap the range, in order. */
   chunksIn(range: ByteRange): AsyncGenerator<PlacedChunk> {
     if (range.start >= range.end) return none();
     return this.#below(
@@ -48,12 +46,12 @@ export class ManifestReader {
     );
   }
 
-  /** Chunks from number `index` on. */
+  /** Yields the chunks starting at `index`. */
   chunksFrom(index: number): AsyncGenerator<PlacedChunk> {
     return this.#below(this.#manifest, start, undefined, (at, _bytes, count) => at.index + count > index);
   }
 
-  /** Yields the wanted chunks below a node. Nodes without any are not read. */
+  /** Yields the wanted chunks of a subtree. Nodes without any are not read. */
   async *#below(
     { root, bytes, chunkCount }: Manifest,
     position: Position,
@@ -62,10 +60,10 @@ export class ManifestReader {
   ): AsyncGenerator<PlacedChunk> {
     const node = await loadManifestNode(this.#store, root);
     if (node.bytes !== bytes || node.chunkCount !== chunkCount || (level ?? node.level) !== node.level) {
-      throw new CairnError('corrupt', `${formatHash(root)} is another node than its parent says`);
+      throw new CairnError('corrupt', `manifest node ${formatHash(root)} does not match its parent`);
     }
     if (level === undefined && 'parts' in node && node.parts.length < 2) {
-      throw new CairnError('corrupt', `${formatHash(root)} is a root above a root`);
+      throw new CairnError('corrupt', `manifest root ${formatHash(root)} has only one child`);
     }
     let { index, offset } = position;
     if ('chunks' in node) {
@@ -79,7 +77,7 @@ export class ManifestReader {
     let isFirst = true;
     for (const part of node.parts) {
       if (wants({ index, offset }, part.bytes, part.chunkCount)) {
-        // A store may serve nodes and small chunks from memory, and then nothing else in a long read would yield.
+        // If the store serves nodes and small chunks from memory, a long read would otherwise never yield.
         if (!isFirst) await yieldTurn();
         isFirst = false;
         const child = { root: part.node, bytes: part.bytes, chunkCount: part.chunkCount };
@@ -93,14 +91,14 @@ export class ManifestReader {
 
 async function* none(): AsyncGenerator<PlacedChunk> {}
 
-/** `corrupt` when the blob is missing, damaged, or no node. */
+/** Throws `corrupt` if the blob is missing, damaged or not a manifest node. */
 export async function loadManifestNode(store: Pick<BlobStore, 'open'>, hash: BlobHash): Promise<ManifestNode> {
   const handle = await store.open(hash);
-  if (handle === undefined) throw new CairnError('corrupt', `${formatHash(hash)}, a node of a manifest, is missing`);
+  if (handle === undefined) throw new CairnError('corrupt', `manifest node ${formatHash(hash)} is missing`);
   try {
     const { size } = handle.digest;
     if (size > limits.manifestNodeBytesMax) {
-      throw new CairnError('corrupt', `${formatHash(hash)} has ${size} bytes, too many for a node of a manifest`);
+      throw new CairnError('corrupt', `${formatHash(hash)} is too large for a manifest node: ${size} bytes`);
     }
     return decodeManifestNode(await handle.read({ start: 0, end: size }));
   } finally {

@@ -1,5 +1,5 @@
-// The rolling hash in plain JavaScript, in two halves of 32 bits. It is slow: it serves where
-// there is no WebAssembly, and as the reference that tests compare `WasmGearHash` with.
+// The Gear hash in plain JavaScript, on two 32-bit halves. It is slow, and serves as the fallback without WebAssembly
+// and as the reference for testing `WasmGearHash`.
 
 import type { GearHash } from './gear-hash.js';
 import type { GearTable, Halves } from './gear-table.js';

@@ -1,17 +1,14 @@
-// The rolling hash as a loop in WebAssembly, assembled by hand. Each round takes two bytes, with a second table whose
-// numbers are shifted by one bit (section 3.7 of the FastCDC paper); this needs masks without the highest bit. Bytes are
-// copied into the module's memory first. All hashes of one table share one instance of the module, since each instance
-// reserves gigabytes of addresses. `find` is synchronous, so it can put its hash into the instance and take it out again.
+// The Gear hash as a hand-assembled WebAssembly loop. Each iteration takes two bytes, using a second table shifted by
+// one bit (section 3.7 of the FastCDC paper), which requires masks without the top bit. Input is copied into the
+// module's memory first. All hashers of one table share an instance, since each instance reserves gigabytes of address
+// space. That is safe because `find` is synchronous, and swaps its state in and out.
 
 import { assert } from '../../base/errors.js';
 import { instantiateNow } from '../../base/wasm-module.js';
 import type { GearHash } from './gear-hash.js';
 import type { GearTable, Halves } from './gear-table.js';
 
-/**
- * Offsets in the module's memory of two pages. Numbers have 8 bytes,
- * little-endian. The code below contains the first five offsets.
- */
+/** Offsets in the module's two memory pages. Values are 8 bytes, little-endian. The code hardcodes the first five. */
 const at = { table: 0, shiftedTable: 2048, hash: 4096, mask: 4104, shiftedMask: 4112, window: 65_536 };
 const windowBytes = 65_536;
 
@@ -29,12 +26,12 @@ const body = [
   0x7c, 0x22, 0x02, // hash = their sum
   0x20, 0x04, 0x83, 0x50, 0x0d, 0x01, // no bit of the shifted mask: leave the block
   0x20, 0x02, // hash
-  0x20, 0x00, 0x2d, 0x00, 0x01, 0x41, 0x03, 0x74, 0x29, 0x03, 0x00, // table of the byte behind it
+  0x20, 0x00, 0x2d, 0x00, 0x01, 0x41, 0x03, 0x74, 0x29, 0x03, 0x00, // table entry of the next byte
   0x7c, 0x22, 0x02, // hash = their sum
   0x20, 0x03, 0x83, 0x50, 0x04, 0x40, // no bit of the mask: if
   0x20, 0x00, 0x41, 0x01, 0x6a, 0x21, 0x00, 0x0c, 0x02, 0x0b, // position += 1, leave the block
   0x20, 0x00, 0x41, 0x02, 0x6a, 0x21, 0x00, // position += 2
-  0x0c, 0x00, 0x0b, 0x0b, // once more; end of loop and block
+  0x0c, 0x00, 0x0b, 0x0b, // repeat; end of loop and block
   0x41, 0x00, 0x20, 0x02, 0x37, 0x03, 0x80, 0x20, // [4096] = hash
   0x20, 0x00, 0x0b, // position
 ];
@@ -66,7 +63,7 @@ export class WasmGearHash implements GearHash {
   }
 
   find(bytes: Uint8Array, start: number, end: number, mask: Halves): number {
-    assert((end - start) % 2 === 0, 'bytes are looked at in pairs');
+    assert((end - start) % 2 === 0, 'bytes are hashed in pairs');
     const { find, memory, words } = this.#loop;
     put(words, at.hash, this.#hash);
     put(words, at.mask, mask);

@@ -1,8 +1,8 @@
-// Builds a tree from its entries, bottom-up, holding one open node for each level. Where nodes begin depends on
-// paths alone: an entry begins a new leaf when byte 0 of the BLAKE3 hash of its path ends in five zero bits, one in
-// 32; a node begins a new parent when byte `level` of the hash of its first path does. So a changed file changes one
-// node of each level and moves no border, and equal directories have equal trees, whatever they looked like before.
-// A node that would become too large ends early, by an estimate that again knows nothing of a file but its path.
+// Builds a directory tree (a Merkle tree with content-defined node boundaries) bottom-up, with one open node per level.
+// Boundaries depend only on paths: an entry starts a new leaf if the low five bits of byte 0 of its path's BLAKE3 hash
+// are zero (1 in 32), and a node starts a new parent if that holds for byte `level` of its first path's hash. So a
+// modified file changes one node per level and moves no boundary, and equal directories have equal trees regardless of
+// history. An oversized node is split early, by a size estimate that ignores file contents.
 
 import type { Digest } from '../../base/digest.js';
 import { assert, CairnError } from '../../base/errors.js';
@@ -15,21 +15,21 @@ import { TreeOrder } from './tree-order.js';
 export interface TreeRoot {
   readonly digest: Digest;
   readonly itemCount: number;
-  /** Sum of the sizes of the files, equal files counted as often as they appear. */
+  /** Total size of the files, counting duplicates each time. */
   readonly fileBytes: number;
 }
 
-/** Takes a node. The bytes then belong to the sink. */
+/** Receives a finished node, and takes ownership of its bytes. */
 export type NodeSink = (node: Digest, bytes: Uint8Array) => void | Promise<void>;
 
-/** A node begins where all these bits are zero in one byte of a hash. */
-const borderBits = 0b11111;
-/** More than an entry or a part takes in its node besides its path and target. */
+/** A node starts where these bits of the hash byte are all zero. */
+const boundaryBits = 0b11111;
+/** Upper bound on the encoded size of an entry or child reference, excluding its path and link target. */
 const overheadBytes = 80;
 
 /**
- * Takes the entries in order of path. Passes each node to `store` before its parent, the root last, and waits for each call.
- * The same entries always make the same tree; no entries make the empty blob. `invalid_argument` when an entry breaks a rule.
+ * Builds a tree from entries sorted by path. Calls and awaits `store` for each node, children first and the root last.
+ * The result is deterministic; no entries give the empty blob. Throws `invalid_argument` for an invalid entry.
  */
 export async function buildTree(
   items: Iterable<TreeItem> | AsyncIterable<TreeItem>,
@@ -50,7 +50,7 @@ export async function buildTree(
 interface OpenNode {
   items: TreeItem[];
   parts: TreePart[];
-  /** Estimate of its bytes, never too low. */
+  /** Upper bound on the encoded size. */
   weight: number;
 }
 
@@ -82,14 +82,14 @@ class TreeBuilder {
     leaf.weight += weight;
   }
 
-  async #addPart(level: number, part: TreePart): Promise<void> {
+  async #addChild(level: number, part: TreePart): Promise<void> {
     assert(level < limits.treeHeightMax, 'every level has at most half the nodes of the one below');
     const path = this.#encodePath(part.firstPath);
     const weight = path.length + overheadBytes;
     const begins = beginsNode(path, level);
     this.#levels[level] ??= emptyNode();
     const { parts, weight: before } = this.#levels[level];
-    // A node with fewer than two parts goes on, or names chosen for their hashes could pile up levels without end.
+    // Require two children, or paths crafted for their hashes could make the tree arbitrarily deep.
     if (parts.length >= 2 && (begins || before + weight > limits.treeNodeBytesMax)) await this.#close(level);
     const open = this.#levels[level];
     open.parts.push(part);
@@ -106,7 +106,7 @@ class TreeBuilder {
   async #close(level: number): Promise<void> {
     const open = this.#levels[level]!;
     this.#levels[level] = emptyNode();
-    await this.#addPart(level + 1, await this.#emit(open));
+    await this.#addChild(level + 1, await this.#emit(open));
   }
 
   async #emit({ items, parts }: OpenNode): Promise<TreePart> {
@@ -128,7 +128,7 @@ function emptyNode(): OpenNode {
   return { items: [], parts: [], weight: 0 };
 }
 
-/** What a parent says of a node. The first path is empty for the empty tree, which has no parent. */
+/** Builds a parent's reference to a node. `firstPath` is empty for the empty tree, which has no parent. */
 function partOf(node: Digest, items: readonly TreeItem[], parts: readonly TreePart[]): TreePart {
   let itemCount = items.length;
   let fileBytes = 0;
@@ -138,12 +138,12 @@ function partOf(node: Digest, items: readonly TreeItem[], parts: readonly TreePa
     fileBytes += part.fileBytes;
   }
   if (!Number.isSafeInteger(fileBytes)) {
-    throw new CairnError('invalid_argument', 'the files are larger together than can be counted');
+    throw new CairnError('invalid_argument', 'the total size of the files is too large');
   }
   return { node, firstPath: items[0]?.path ?? parts[0]?.firstPath ?? '', itemCount, fileBytes };
 }
 
-/** A hash has as many bytes as a tree may have levels. */
+/** The hash has one byte for each possible level. */
 function beginsNode(path: Uint8Array, level: number): boolean {
-  return (hashBytes(path)[level]! & borderBits) === 0;
+  return (hashBytes(path)[level]! & boundaryBits) === 0;
 }

@@ -1,25 +1,25 @@
-// The part of the Protocol Buffers encoding that tree nodes use, with exactly one encoding for each message: fields in
-// order of their numbers, each at most once unless repeated, lengths and numbers as short as they go, fields of default
-// value left out unless they are optional, nothing unknown.
+// The canonical subset of the Protocol Buffers encoding that tree nodes use. Each message has exactly one encoding:
+// fields in numeric order, each at most once unless repeated; minimal varints; default values omitted unless the field
+// is optional; no unknown fields.
 
 import { CairnError } from '../../base/errors.js';
 
 const utf8Encoder = new TextEncoder();
-/** A byte order mark is a character of a name like any other. */
+/** A leading byte order mark is part of the name, and is preserved. */
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 export class WireWriter {
   #bytes = new Uint8Array(8192);
   #length = 0;
 
-  /** Returns the message so far, and begins a new one. */
+  /** Returns the message and resets the writer. */
   take(): Uint8Array {
     const message = this.#bytes.slice(0, this.#length);
     this.#length = 0;
     return message;
   }
 
-  /** A whole number up to 2⁵³ − 1. Zero is left out. */
+  /** Writes an unsigned integer up to 2⁵³ − 1. Zero is omitted. */
   number(tag: number, value: number): void {
     if (value === 0) return;
     this.#reserve(9);
@@ -27,7 +27,7 @@ export class WireWriter {
     this.#varint(value);
   }
 
-  /** An optional whole number (`sint64`) from −2⁵² on and below 2⁵². Zero is written. Its tag may have two bytes. */
+  /** Writes an optional `sint64` in [−2⁵², 2⁵²), including zero. The tag may take two bytes. */
   signed(tag: number, value: number): void {
     this.#reserve(10);
     this.#varint(tag);
@@ -49,7 +49,7 @@ export class WireWriter {
     });
   }
 
-  /** Writes what `write` writes as one field, even if it is empty. */
+  /** Writes the output of `write` as one length-delimited field, even if it is empty. */
   message(tag: number, write: () => void): void {
     this.#reserve(10);
     this.#bytes[this.#length++] = tag;
@@ -57,11 +57,11 @@ export class WireWriter {
     this.#length = start;
     write();
     const length = this.#length - start;
-    // One byte was left for the length. For a longer one, the content moves.
-    const room = varintLength(length);
-    if (room > 1) {
-      this.#reserve(room);
-      this.#bytes.copyWithin(start + room - 1, start, start + length);
+    // One byte was reserved for the length. If it needs more, shift the content.
+    const lengthBytes = varintLength(length);
+    if (lengthBytes > 1) {
+      this.#reserve(lengthBytes);
+      this.#bytes.copyWithin(start + lengthBytes - 1, start, start + length);
     }
     this.#length = start - 1;
     this.#varint(length);
@@ -91,11 +91,11 @@ function varintLength(value: number): number {
   return length;
 }
 
-/** Reads the fields that the caller asks for, in that order, and accepts no others. All failures are `invalid_argument`. */
+/** Reads fields in the order that the caller requests them, and rejects any others with `invalid_argument`. */
 export class WireReader {
   #at: number;
 
-  /** Reads `bytes` from `start` to `end`. The bytes it returns are views of the same buffer. */
+  /** Reads `source` from `start` to `end`. Returned byte arrays are views of it. */
   constructor(
     private readonly source: Uint8Array,
     start = 0,
@@ -104,15 +104,15 @@ export class WireReader {
     this.#at = start;
   }
 
-  /** The number of the field; 0 when it is left out. */
+  /** Returns the field's value, or 0 if it is omitted. */
   number(tag: number): number {
     if (!this.#take(tag)) return 0;
     const value = this.#varint();
-    if (value === 0) throw this.failure('a zero is spelled out');
+    if (value === 0) throw this.failure('a default value is encoded');
     return value;
   }
 
-  /** Undefined when the field is left out. */
+  /** Returns undefined if the field is omitted. */
   signed(tag: number): number | undefined {
     if (!this.#take(tag)) return undefined;
     const value = this.#varint();
@@ -125,7 +125,7 @@ export class WireReader {
     try {
       return utf8Decoder.decode(value);
     } catch (cause) {
-      throw this.failure('a text is not UTF-8', cause);
+      throw this.failure('a string is not UTF-8', cause);
     }
   }
 
@@ -147,7 +147,7 @@ export class WireReader {
   }
 
   failure(reason: string, cause?: unknown): CairnError {
-    return new CairnError('invalid_argument', `not a node of a tree: ${reason} before byte ${this.#at}`, { cause });
+    return new CairnError('invalid_argument', `invalid tree node: ${reason} before byte ${this.#at}`, { cause });
   }
 
   #take(tag: number): boolean {
@@ -161,7 +161,7 @@ export class WireReader {
   #skipLength(): number {
     const length = this.#varint();
     const start = this.#at;
-    if (length > this.end - start) throw this.failure('a field ends outside its message');
+    if (length > this.end - start) throw this.failure('a field extends past its message');
     this.#at = start + length;
     return start;
   }
@@ -169,14 +169,14 @@ export class WireReader {
   #varint(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 53; scale *= 128) {
-      if (this.#at >= this.end) throw this.failure('a number is cut off');
+      if (this.#at >= this.end) throw this.failure('a varint is truncated');
       const byte = this.source[this.#at++]!;
       value += (byte & 127) * scale;
       if (byte > 127) continue;
-      if (byte === 0 && scale > 1) throw this.failure('a number has needless bytes');
+      if (byte === 0 && scale > 1) throw this.failure('a varint is not minimal');
       if (!Number.isSafeInteger(value)) break;
       return value;
     }
-    throw this.failure('a number is too large');
+    throw this.failure('a varint is too large');
   }
 }

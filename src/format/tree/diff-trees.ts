@@ -1,5 +1,5 @@
-// Finds where two trees differ. It merges both in order of path and skips the nodes
-// they share, so that the work grows with the difference, not with the trees.
+// Diffs two trees by merging them in path order. Shared subtrees are skipped, so the cost is proportional to the
+// difference and not to the size of the trees.
 
 import { type BlobHash, hashesEqual } from '../../base/digest.js';
 import { NodeLoader } from './node-loader.js';
@@ -8,15 +8,15 @@ import { isPart, TreeCursor } from './tree-cursor.js';
 import { comparePaths, type FileItem, type TreeItem } from './tree-item.js';
 import type { TreePart } from './tree-node.js';
 
-/** A path at which two trees differ; at least one side is defined. Times count only where both trees have them. */
+/** A path at which the trees differ; at least one side is defined. Times are compared only if both sides have one. */
 export interface TreeChange {
   readonly before: TreeItem | undefined;
   readonly after: TreeItem | undefined;
 }
 
 /**
- * Yields changes in order of path, only those at paths after `from`. A file that became a directory is a change at its own
- * path and one for each entry below. Nodes that both trees share are neither read nor checked. Fails as `TreeReader` does.
+ * Yields the changes at paths after `from`, in path order. A file that became a directory gives one change for its own
+ * path and one for each entry under it. Shared nodes are neither read nor validated. Throws as `TreeReader` does.
  */
 export async function* diffTrees(
   source: NodeSource,
@@ -32,7 +32,7 @@ export async function* diffTrees(
     const [old, now] = [left.peek(), right.peek()];
     if (old === undefined && now === undefined) return;
     const order = compareEntries(old, now);
-    // The side that is behind moves on, into parts, until both sides are at the same path.
+    // Advance the side with the smaller path, descending into subtrees, until both are at the same path.
     if (order < 0) {
       if (isPart(old!)) await left.enter(old);
       else {
@@ -59,14 +59,14 @@ export async function* diffTrees(
   }
 }
 
-/** By first paths; the end of a tree comes after everything. */
+/** Compares by first path. The end of a tree sorts last. */
 function compareEntries(a: TreeItem | TreePart | undefined, b: TreeItem | TreePart | undefined): number {
   if (a === undefined) return 1;
   if (b === undefined) return -1;
   return comparePaths(isPart(a) ? a.firstPath : a.path, isPart(b) ? b.firstPath : b.path);
 }
 
-/** Entries in a part; an entry by itself is smaller than any part. */
+/** The entry count of a subtree. A single entry counts as 0, so that it is smaller than any subtree. */
 function size(entry: TreeItem | TreePart): number {
   return isPart(entry) ? entry.itemCount : 0;
 }

@@ -1,25 +1,25 @@
-// Finds what a path leads to in a tree. Links are followed as in a file system, for a
-// limited number of steps. Wherever a link points, names are looked up only in the tree.
+// Resolves a path in a tree. Symbolic links are followed as in a file system, for a limited number of steps, and can
+// never lead outside the tree.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { FileItem, TreeItem } from './tree-item.js';
 import type { TreeReader } from './tree-reader.js';
 
-/** A file, or a directory given by the names that lead to it, none of which is a link. */
+/** A file, or a directory given by its path components, none of which is a link. */
 export type TreePlace = FileItem | { readonly kind: 'directory'; readonly names: readonly string[] };
 
-/** Finds what `names` lead to from the root; undefined when there is nothing. `not_found` when links lead on for too long. */
+/** Resolves path components from the root; undefined if nothing is there. Throws `not_found` after too many links. */
 export async function findPlace(reader: TreeReader, names: readonly string[]): Promise<TreePlace | undefined> {
-  // Most paths have no link on their way.
+  // Fast path: most paths contain no link.
   const direct = names.length > 0 ? await reader.find(names.join('/')) : undefined;
   if (direct?.kind === 'file') return direct;
 
   const directory: string[] = [];
-  /** Names that are still to be followed, the next one last. */
+  /** A stack of the components still to resolve. */
   const ahead = [...names].reverse();
   for (let steps = 0; ahead.length > 0; steps++) {
-    if (steps === limits.treePathStepsCountMax) throw new CairnError('not_found', 'too many links on the way');
+    if (steps === limits.treePathStepsCountMax) throw new CairnError('not_found', 'too many levels of symbolic links');
     const name = ahead.pop()!;
     if (name === '' || name === '.') continue;
     if (name === '..') {
@@ -35,7 +35,7 @@ export async function findPlace(reader: TreeReader, names: readonly string[]): P
   return { kind: 'directory', names: directory };
 }
 
-/** The entry at a path. A directory that holds something has none, and gets one here. */
+/** Returns the entry at a path. A non-empty directory has no entry in the tree, so one is synthesized. */
 async function lookUp(reader: TreeReader, path: string): Promise<TreeItem | undefined> {
   for await (const item of reader.items({ path })) return item.path === path ? item : { kind: 'directory', path };
   return undefined;

@@ -1,11 +1,11 @@
-// What lies right inside a directory of a tree.
+// Lists the direct children of a directory in a tree.
 
 import type { TreeItem } from './tree-item.js';
 import type { TreeReader } from './tree-reader.js';
 
 /**
- * In order of the names' bytes, where a directory counts as `name/`. A directory among them comes once, in place of all that it
- * holds, which is not read. Nothing for a path that is no directory.
+ * Yields in byte order of names, where a directory sorts as `name/`. A subdirectory is yielded once, without reading
+ * its contents. Yields nothing if the path is not a directory.
  */
 export async function* listDirectoryItems(
   reader: TreeReader,
@@ -24,7 +24,7 @@ export async function* listDirectoryItems(
       }
       const path = item.path.slice(0, slash);
       yield { kind: 'directory', path };
-      // All that lies below begins with `path/`; the first path that may come after that is `path0`.
+      // Skip the subdirectory: its paths start with `path/`, and the first possible path after them is `path0`.
       after = `${path}0`;
       const neighbour = await reader.find(after);
       if (neighbour !== undefined) yield neighbour;

@@ -1,6 +1,6 @@
-// Reads nodes and checks each against what its parent says of it. So in a tree from a client that is not trusted, too,
-// every entry is where it belongs: sizes and sums are right, a part begins at its first path and ends before the next part
-// begins, and the tree is not too deep. Nodes that are not read are not checked. The nodes used last are kept in memory.
+// Loads tree nodes through an LRU cache, and validates each against its parent's reference, since trees may come from
+// untrusted clients: sizes and totals match, a subtree starts at its first path and ends before its next sibling, and
+// the depth is bounded. Nodes that are not read are not validated.
 
 import { type BlobHash, type Digest, formatHash, hashHex, toDigest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -18,14 +18,14 @@ export interface LoadedNode {
 
 export class NodeLoader {
   readonly #source: NodeSource;
-  /** By hash in hex, the one used longest ago first. */
-  readonly #kept = new Map<string, LoadedNode>();
+  /** Keyed by hex hash, least recently used first. */
+  readonly #cache = new Map<string, LoadedNode>();
 
   constructor(source: NodeSource) {
     this.#source = source;
   }
 
-  /** `not_found` without the blob; `invalid_argument` when it is no node. */
+  /** Throws `not_found` if the blob is missing, and `invalid_argument` if it is not a tree node. */
   async root(hash: BlobHash): Promise<LoadedNode> {
     const loaded = await this.#load(hash);
     if (loaded === undefined) throw missing(hash);
@@ -33,35 +33,36 @@ export class NodeLoader {
   }
 
   /**
-   * The node of a part; undefined when the source does not have it. All its paths must come before `bound`. `level` counts
-   * from 0 at the root. `invalid_argument` when it is not what the part says.
+   * Loads a child node, or returns undefined if it is missing. All its paths must sort before `bound`. `level` is 0 at
+   * the root. Throws `invalid_argument` if the node does not match `part`.
    */
   async child(part: TreePart, bound: string | undefined, level: number): Promise<LoadedNode | undefined> {
-    if (level >= limits.treeHeightMax) throw refused(part, `lies more than ${limits.treeHeightMax} levels deep`);
+    if (level >= limits.treeHeightMax) throw refused(part, `is more than ${limits.treeHeightMax} levels deep`);
     const loaded = await this.#load(part.node.hash);
     if (loaded === undefined) return undefined;
-    if (loaded.digest.size !== part.node.size) throw refused(part, 'has another size than its parent says');
-    if (loaded.itemCount !== part.itemCount) throw refused(part, 'has another number of entries than its parent says');
+    if (loaded.digest.size !== part.node.size) throw refused(part, 'does not have the size that its parent states');
+    if (loaded.itemCount !== part.itemCount)
+      throw refused(part, 'does not have the entry count that its parent states');
     if (loaded.fileBytes !== part.fileBytes)
-      throw refused(part, 'has more or fewer bytes in files than its parent says');
+      throw refused(part, 'does not have the total file size that its parent states');
     const { first, last } = ends(loaded.node);
-    if (first !== part.firstPath) throw refused(part, 'does not begin where its parent says');
-    if (bound !== undefined && comparePaths(last!, bound) >= 0) throw refused(part, 'reaches into the part after it');
+    if (first !== part.firstPath) throw refused(part, 'does not start at the path that its parent states');
+    if (bound !== undefined && comparePaths(last!, bound) >= 0) throw refused(part, 'overlaps its next sibling');
     return loaded;
   }
 
   async #load(hash: BlobHash): Promise<LoadedNode | undefined> {
     const hex = hashHex(hash);
-    let loaded = this.#kept.get(hex);
+    let loaded = this.#cache.get(hex);
     if (loaded === undefined) {
       const bytes = await this.#source(hash);
       if (bytes === undefined) return undefined;
       const node = decodeNode(bytes);
       loaded = { node, digest: toDigest(hash, bytes.length), ...sums(node) };
     }
-    this.#kept.delete(hex);
-    this.#kept.set(hex, loaded);
-    if (this.#kept.size > limits.treeNodesCachedCountMax) this.#kept.delete(this.#kept.keys().next().value!);
+    this.#cache.delete(hex);
+    this.#cache.set(hex, loaded);
+    if (this.#cache.size > limits.treeNodesCachedCountMax) this.#cache.delete(this.#cache.keys().next().value!);
     return loaded;
   }
 }
@@ -75,7 +76,7 @@ function ends(node: TreeNode): { first: string | undefined; last: string | undef
   return { first: node.parts[0]!.firstPath, last: node.parts.at(-1)!.firstPath };
 }
 
-/** The sums over all that lies below a node, for a branch as its parts state them. */
+/** The totals of a subtree. For a branch, these are the totals that its child references claim. */
 function sums(node: TreeNode): { itemCount: number; fileBytes: number } {
   let itemCount = 0;
   let fileBytes = 0;
@@ -89,12 +90,12 @@ function sums(node: TreeNode): { itemCount: number; fileBytes: number } {
     }
   }
   if (!Number.isSafeInteger(itemCount) || !Number.isSafeInteger(fileBytes)) {
-    throw new CairnError('invalid_argument', 'a tree claims to hold more than can be counted');
+    throw new CairnError('invalid_argument', 'the totals of the tree are too large');
   }
   return { itemCount, fileBytes };
 }
 
 function refused(part: TreePart, reason: string): CairnError {
-  const node = `${formatHash(part.node.hash)}, from ${JSON.stringify(part.firstPath)} on`;
-  return new CairnError('invalid_argument', `the tree is not well formed: node ${node}, ${reason}`);
+  const node = `${formatHash(part.node.hash)}, starting at ${JSON.stringify(part.firstPath)}`;
+  return new CairnError('invalid_argument', `malformed tree: node ${node}, ${reason}`);
 }

@@ -1,4 +1,4 @@
-// Where nodes of trees are read from.
+// The interface through which tree nodes are read.
 
 import type { BlobStore } from '../../base/blob-store.js';
 import type { BlobHash } from '../../base/digest.js';
@@ -7,13 +7,13 @@ import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 
 /**
- * Returns the bytes of a blob that should be a node; undefined when it is absent. The source guarantees that the
- * bytes have that hash, as every `BlobStore` and the client do, and refuses to load a blob that is too large to
- * be a node. Callers ask for one node after the other, so a source behind a network reads ahead by itself.
+ * Returns the bytes of a node's blob, or undefined if it is missing. The source must verify the hash, as every
+ * `BlobStore` and the client do, and must reject a blob too large for a node. Callers request nodes one at a time, so a
+ * remote source should prefetch.
  */
 export type NodeSource = (hash: BlobHash) => Promise<Uint8Array | undefined>;
 
-/** Reads nodes from a store. `invalid_argument` for a blob too large to be a node, before any of it is read. */
+/** Reads nodes from a store. Throws `invalid_argument` for an oversized blob, without reading it. */
 export function nodesOf(store: Pick<BlobStore, 'open'>): NodeSource {
   return async (hash) => {
     const handle = await store.open(hash);
@@ -21,10 +21,7 @@ export function nodesOf(store: Pick<BlobStore, 'open'>): NodeSource {
     try {
       const { size } = handle.digest;
       if (size > limits.treeNodeBytesMax) {
-        throw new CairnError(
-          'invalid_argument',
-          `${formatHash(hash)} has ${size} bytes, too many for a node of a tree`,
-        );
+        throw new CairnError('invalid_argument', `${formatHash(hash)} is too large for a tree node: ${size} bytes`);
       }
       return await handle.read({ start: 0, end: size });
     } finally {

@@ -1,4 +1,4 @@
-// Lists the blobs that a tree needs: its nodes, and the contents of its files. A missing node does not end the list.
+// Lists the blobs that a tree references: its nodes and its files' contents. A missing node does not end the walk.
 
 import { type BlobHash, type Digest, digestKey } from '../../base/digest.js';
 import { limits } from '../../base/limits.js';
@@ -10,16 +10,16 @@ import { TreeOrder } from './tree-order.js';
 export interface TreeBlobs {
   /** Nodes that were read. */
   readonly nodes: readonly Digest[];
-  /** Nodes that the source does not have. What lies below them is not known. */
+  /** Nodes that the source does not have. Their subtrees are unknown. */
   readonly missingNodes: readonly Digest[];
-  /** Contents of files, each once in a batch. The caller must find out whether they exist. */
+  /** File contents, deduplicated within the batch. Their existence is not checked. */
   readonly files: readonly Digest[];
 }
 
 /**
- * Yields all blobs a tree is made of, in batches of at most `treeBlobsBatchCountMax`. Several batches may
- * name the same blob. Nodes below the root for which `enters` returns false are left out, with all that
- * lies below them. `not_found` without the root; `invalid_argument` when the tree is not well formed.
+ * Yields all blobs of a tree, in batches of at most `treeBlobsBatchCountMax`. A blob may appear in several batches.
+ * Skips each subtree below the root for which `enters` returns false. Throws `not_found` if the root is missing, and
+ * `invalid_argument` if the tree is malformed.
  */
 export async function* treeBlobs(
   source: NodeSource,

@@ -1,5 +1,5 @@
-// A position in a tree that moves in order of path. At the position there is an entry, or a part
-// whose node has not been read: the caller decides whether to enter the part or to pass it unread.
+// A cursor over a tree in path order. It points at either an entry or an unread subtree (a `TreePart`), which the
+// caller may enter or skip.
 
 import { assert } from '../../base/errors.js';
 import { type LoadedNode, missing, type NodeLoader } from './node-loader.js';
@@ -8,7 +8,7 @@ import type { TreeNode, TreePart } from './tree-node.js';
 
 interface Frame {
   readonly node: TreeNode;
-  /** All paths in the node come before this one. */
+  /** Exclusive upper bound of the paths in the node. */
   readonly bound: string | undefined;
   index: number;
 }
@@ -16,17 +16,17 @@ interface Frame {
 export class TreeCursor {
   readonly #loader: NodeLoader;
   readonly #after: string | undefined;
-  /** Nodes that were entered and not left, the root first. */
+  /** The stack of open nodes, root first. */
   readonly #frames: Frame[] = [];
 
-  /** Begins after the path `after`. A part that has entries on both sides of that path is met as a whole. */
+  /** Starts after the path `after`. A subtree that straddles this path is returned whole. */
   constructor(loader: NodeLoader, root: LoadedNode, after?: string) {
     this.#loader = loader;
     this.#after = after;
     this.#push(root.node, undefined);
   }
 
-  /** The entry or part at the position; undefined at the end. */
+  /** Returns the current entry or subtree, or undefined at the end. */
   peek(): TreeItem | TreePart | undefined {
     for (;;) {
       const frame = this.#frames.at(-1);
@@ -37,15 +37,15 @@ export class TreeCursor {
     }
   }
 
-  /** Moves past the entry or part at the position. */
+  /** Skips the current entry or subtree. */
   pass(): void {
     this.#frames.at(-1)!.index++;
   }
 
-  /** Enters the part at the position. Returns false, and does not move, when its node is missing. */
+  /** Enters the current subtree. Returns false without moving if its node is missing. */
   async tryEnter(): Promise<boolean> {
     const { node, index, bound } = this.#frames.at(-1)!;
-    assert(node.kind === 'branch', 'only parts can be entered');
+    assert(node.kind === 'branch', 'only a branch has subtrees');
     const end = node.parts[index + 1]?.firstPath ?? bound;
     const child = await this.#loader.child(node.parts[index]!, end, this.#frames.length);
     if (child === undefined) return false;
@@ -60,7 +60,7 @@ export class TreeCursor {
   }
 
   #push(node: TreeNode, bound: string | undefined): void {
-    this.#frames.push({ node, bound, index: this.#after === undefined ? 0 : firstBehind(node, this.#after) });
+    this.#frames.push({ node, bound, index: this.#after === undefined ? 0 : firstAfter(node, this.#after) });
   }
 }
 
@@ -68,13 +68,13 @@ export function isPart(entry: TreeItem | TreePart): entry is TreePart {
   return 'node' in entry;
 }
 
-/** Index of the first entry that comes after the path, or of the first part that may hold one. */
-function firstBehind(node: TreeNode, path: string): number {
+/** Returns the index of the first entry after the path, or of the first subtree that may contain one. */
+function firstAfter(node: TreeNode, path: string): number {
   if (node.kind === 'leaf') return countUpTo(node.items, (item) => item.path, path);
   return Math.max(0, countUpTo(node.parts, (part) => part.firstPath, path) - 1);
 }
 
-/** How many of the sorted elements have a path up to this one. */
+/** Binary search: counts the sorted elements whose path is at most `path`. */
 export function countUpTo<T>(sorted: readonly T[], pathOf: (element: T) => string, path: string): number {
   let low = 0;
   let high = sorted.length;

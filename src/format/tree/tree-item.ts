@@ -1,6 +1,6 @@
-// Entries of a directory tree, and the rules that each of them keeps by itself; tree-order.ts has
-// the rules between entries. A path is relative to the root of the tree, with slashes between its
-// components. A directory that holds something has no entry of its own: the paths below it imply it.
+// The entries of a directory tree, and the validation of a single entry; tree-order.ts has the rules between entries.
+// Paths are relative to the root and separated by slashes. A non-empty directory has no entry: the paths under it imply
+// it.
 
 import type { Digest } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -12,17 +12,14 @@ export interface FileItem {
   readonly digest: Digest;
   readonly executable: boolean;
   readonly readonly: boolean;
-  /**
-   * When the file was last modified, in milliseconds of Unix time, as
-   * returned by `toTreeTime`; absent if the tree does not keep it.
-   */
+  /** Modification time in Unix milliseconds, normalized by `toTreeTime`. Absent if the tree does not record times. */
   readonly modifiedAt?: number | undefined;
 }
 
 export interface SymlinkItem {
   readonly kind: 'symlink';
   readonly path: string;
-  /** Where the link points, seen from the directory it lies in. */
+  /** Relative to the directory that contains the link. */
   readonly target: string;
 }
 
@@ -44,39 +41,39 @@ export function comparePaths(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** UTF-16 writes characters beyond U+FFFF as surrogates, which come before U+E000; in UTF-8 these characters come last. */
+/** In UTF-16, characters above U+FFFF are surrogates and sort before U+E000. In UTF-8 they sort last. */
 function utf8Rank(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;
 }
 
-/** `invalid_argument`, with a message of its own for each rule, when the entry may not be in any tree. */
+/** Throws `invalid_argument`, naming the violated rule, if the entry is invalid in any tree. */
 export function checkItem(item: TreeItem): void {
   checkPath(item.path);
   if (item.kind === 'symlink') checkTarget(item.path, item.target);
   else if (item.kind === 'file') checkTime(item);
 }
 
-/** The first and the last time that a file in a tree can have, in Unix milliseconds: those that ext4 keeps, from 1901 to 2446. */
+/** The range of file times in a tree, in Unix milliseconds. It is the range of ext4: 1901 to 2446. */
 export const fileTimes = { first: (1 - 2 ** 31) * 1000, last: (2 ** 34 - 2 ** 31 - 1) * 1000 } as const;
 
-/** Converts a time to one that trees keep: rounded down to a millisecond, also before 1970, or the nearest of `fileTimes`. */
+/** Rounds a time down to a millisecond, also before 1970, and clamps it to `fileTimes`. */
 export function toTreeTime(milliseconds: number): number {
   return Math.min(Math.max(Math.floor(milliseconds), fileTimes.first), fileTimes.last);
 }
 
 function checkTime({ path, modifiedAt }: FileItem): void {
   if (modifiedAt === undefined || modifiedAt === toTreeTime(modifiedAt)) return;
-  throw refused(`${quote(path)} has a time that is no whole millisecond of the years 1901 to 2446`);
+  throw refused(`the time of ${quote(path)} must be a whole millisecond in the years 1901 to 2446`);
 }
 
-const loneSurrogate = /\p{Surrogate}/u;
-/** Any of: a slash at either end, two in a row, a component `.` or `..`. */
+const unpairedSurrogate = /\p{Surrogate}/u;
+/** Matches a leading, trailing or double slash, or a `.` or `..` component. */
 const oddComponent = /(?:^|\/)\.{0,2}(?:\/|$)/;
 
-/** `invalid_argument`, with a message of its own for each rule, unless the path may stand in a tree. */
+/** Throws `invalid_argument`, naming the violated rule, if the path is not allowed in a tree. */
 export function checkPath(path: string): void {
   if (path === '') throw refused('a path is empty');
-  if (loneSurrogate.test(path)) throw refused(`path ${quote(path)} is not UTF-8`);
+  if (unpairedSurrogate.test(path)) throw refused(`path ${quote(path)} is not UTF-8`);
   if (path.includes('\0')) throw refused(`path ${quote(path)} contains a NUL`);
   if (oddComponent.test(path)) throw refused(`path ${quote(path)} ${oddity(path)}`);
   if (isLonger(path, limits.treePathBytesMax)) {
@@ -102,26 +99,26 @@ function checkNames(path: string): void {
 }
 
 /**
- * A target may climb by leading `..` alone, and not above the root. `..` after a name is refused even where it seems to
- * stay inside: the name may be a link itself, and then the climb starts from wherever that one leads. Since nothing lies
- * below a link, the directory a link lies in is a real one; so no chain of such links leads out.
+ * A target may use `..` only as leading components, and not to go above the root. `..` after a name is rejected even if
+ * it seems to stay inside, since that name may itself be a link. No entry can be under a link, so a link's parent is
+ * always a real directory. Hence no chain of valid links can escape the tree.
  */
 function checkTarget(path: string, target: string): void {
   const link = `the target of link ${quote(path)}`;
   if (target === '') throw refused(`${link} is empty`);
   const named = `${link}, ${quote(target)},`;
-  if (loneSurrogate.test(target)) throw refused(`${named} is not UTF-8`);
+  if (unpairedSurrogate.test(target)) throw refused(`${named} is not UTF-8`);
   if (target.includes('\0')) throw refused(`${named} contains a NUL`);
   if (target.startsWith('/')) throw refused(`${named} is absolute`);
   if (isLonger(target, limits.treePathBytesMax)) {
     throw refused(`${named} is longer than ${limits.treePathBytesMax} bytes`);
   }
   let depth = path.split('/').length - 1;
-  let named_ = false;
+  let hasName = false;
   for (const component of target.split('/')) {
     if (component === '' || component === '.') continue;
-    if (component !== '..') named_ = true;
-    else if (named_) throw refused(`${named} has '..' after a name`);
+    if (component !== '..') hasName = true;
+    else if (hasName) throw refused(`${named} has '..' after a name`);
     else if (--depth < 0) throw refused(`${named} leads out of the tree`);
   }
 }
@@ -132,7 +129,7 @@ function isLonger(text: string, bytes: number): boolean {
   return text.length > bytes || new TextEncoder().encode(text).length > bytes;
 }
 
-/** The text as JSON, so that a terminal does not interpret anything in it; cut if it is long. */
+/** Quotes text as JSON, so that a terminal interprets nothing in it, and truncates it if it is long. */
 function quote(text: string): string {
   const most = limits.treeMessagePathCharactersMax;
   return text.length <= most ? JSON.stringify(text) : `${JSON.stringify(text.slice(0, most))}…`;

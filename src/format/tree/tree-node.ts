@@ -1,5 +1,5 @@
-// The bytes of a tree's nodes: messages `cairn.v1.Tree`, each in exactly one encoding (docs/FORMATS.md). A node that `decodeNode`
-// accepts is valid by itself: its entries are allowed and in order. `NodeLoader` checks that a child is what its parent says.
+// The encoding of tree nodes: canonical `cairn.v1.Tree` messages (docs/reference/formats.md). `decodeNode` checks that
+// a node's entries are valid and sorted. `NodeLoader` checks each child against its parent.
 
 import { type Digest, hashLength, toDigest, toHash } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -12,18 +12,18 @@ export type TreeNode =
   | { readonly kind: 'leaf'; readonly items: readonly TreeItem[] }
   | { readonly kind: 'branch'; readonly parts: readonly TreePart[] };
 
-/** A child of a branch, with sums over all that lies below it. */
+/** A branch's reference to a child subtree, with that subtree's totals. Named after `cairn.v1.TreePart`. */
 export interface TreePart {
   readonly node: Digest;
-  /** Path of the first entry below it. */
+  /** Path of the subtree's first entry. */
   readonly firstPath: string;
-  /** Entries below it. */
+  /** Entries in the subtree. */
   readonly itemCount: number;
-  /** Sum of the sizes of the files below it, equal files counted as often as they appear. */
+  /** Total size of the subtree's files, counting duplicates each time. */
   readonly fileBytes: number;
 }
 
-/** Field numbers and wire types: 0 is a number, 2 is something with a length. */
+/** Field numbers with their wire types: 0 is varint, 2 is length-delimited. */
 const tags = {
   tree: { item: (1 << 3) | 2, part: (2 << 3) | 2 },
   item: {
@@ -41,7 +41,7 @@ const tags = {
 
 const writer = new WireWriter();
 
-/** The only valid encoding of the node. Checks nothing. */
+/** Returns the canonical encoding of the node, without validating it. */
 export function encodeNode(node: TreeNode): Uint8Array {
   if (node.kind === 'leaf') {
     for (const item of node.items) writer.message(tags.tree.item, () => encodeItem(item));
@@ -52,12 +52,12 @@ export function encodeNode(node: TreeNode): Uint8Array {
 }
 
 /**
- * `invalid_argument` unless the bytes are the one encoding of a node whose entries are allowed
- * and in order. The caller must not change the bytes afterwards: the digests are views of them.
+ * Throws `invalid_argument` unless the bytes canonically encode a node with valid, sorted entries. The caller must not
+ * modify the bytes afterwards, since the digests are views of them.
  */
 export function decodeNode(bytes: Uint8Array): TreeNode {
   if (bytes.length > limits.treeNodeBytesMax) {
-    throw new CairnError('invalid_argument', `${bytes.length} bytes are too many for a node of a tree`);
+    throw new CairnError('invalid_argument', `too large for a tree node: ${bytes.length} bytes`);
   }
   const reader = new WireReader(bytes);
   const items = decodeAll(reader, tags.tree.item, decodeItem);
@@ -82,7 +82,7 @@ function checkOrder(items: readonly TreeItem[], parts: readonly TreePart[]): voi
   for (let i = 1; i < parts.length; i++) {
     const [before, after] = [parts[i - 1]!.firstPath, parts[i]!.firstPath];
     if (comparePaths(before, after) >= 0) {
-      throw new CairnError('invalid_argument', `the part from ${JSON.stringify(after)} on is out of order`);
+      throw new CairnError('invalid_argument', `the subtree starting at ${JSON.stringify(after)} is out of order`);
     }
   }
 }
@@ -138,8 +138,8 @@ function decodePart(reader: WireReader): TreePart {
   const firstPath = reader.text(tags.part.firstPath) ?? '';
   const itemCount = reader.number(tags.part.itemCount);
   const fileBytes = reader.number(tags.part.fileBytes);
-  if (node === undefined) throw reader.failure('a part names no node');
-  if (itemCount === 0) throw reader.failure('a part holds nothing');
+  if (node === undefined) throw reader.failure('a child reference has no digest');
+  if (itemCount === 0) throw reader.failure('a child reference has no entries');
   checkPath(firstPath);
   return { node, firstPath, itemCount, fileBytes };
 }
@@ -156,7 +156,7 @@ function decodeDigest(tag: number, parent: WireReader): Digest | undefined {
   if (reader === undefined) return undefined;
   const size = reader.number(tags.digest.size);
   const hash = reader.bytes(tags.digest.hash);
-  if (hash?.length !== hashLength) throw reader.failure('a digest has no hash of 32 bytes');
+  if (hash?.length !== hashLength) throw reader.failure('a digest does not have a 32-byte hash');
   reader.finish();
   return toDigest(toHash(hash), size);
 }

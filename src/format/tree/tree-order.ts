@@ -1,14 +1,14 @@
-// Checks the rules between the entries of a tree: they are in order of path, each path appears once, and nothing lies below
-// a file, a symbolic link or an empty directory. If the caller leaves entries out, the rules are checked for the others.
+// Validates the rules between a tree's entries: they are sorted by path, each path is unique, and no entry is under a
+// file, a symbolic link or an empty directory. If the caller skips entries, the rest are still checked.
 
 import { CairnError } from '../../base/errors.js';
 import { comparePaths, type TreeItem } from './tree-item.js';
 
 export class TreeOrder {
-  /** The last path, and before it those earlier ones that it begins with. Only these can have the next entry below them. */
+  /** The last path, preceded by the earlier paths that are prefixes of it. Only these can be ancestors of the next. */
   readonly #prefixes: string[] = [];
 
-  /** `invalid_argument` when the entry may not follow those before. */
+  /** Throws `invalid_argument` if the entry may not follow the previous ones. */
   check({ path }: TreeItem): void {
     const prefixes = this.#prefixes;
     const last = prefixes.at(-1);
@@ -20,7 +20,7 @@ export class TreeOrder {
     while (prefixes.length > 0 && !path.startsWith(prefixes.at(-1)!)) prefixes.pop();
     for (const prefix of prefixes) {
       if (path[prefix.length] === '/') {
-        throw refused(`path ${JSON.stringify(path)} lies below ${JSON.stringify(prefix)}, which is no directory of it`);
+        throw refused(`path ${JSON.stringify(path)} is under ${JSON.stringify(prefix)}, which cannot contain entries`);
       }
     }
     prefixes.push(path);

@@ -1,6 +1,6 @@
-// Reads a tree from its nodes: all of it, what lies at or below a path, or one entry. Every node on the way is checked
-// against its parent, and every entry against those before it: a tree from a client that is not trusted yields only
-// what a well-formed tree could hold, or fails with `invalid_argument`. Parts that are not read are not checked.
+// Reads a whole tree, a subdirectory or one entry. Each node is validated against its parent, and each entry against
+// the previous ones, so an untrusted tree either yields only well-formed entries or fails with `invalid_argument`.
+// Subtrees that are not read are not validated.
 
 import type { BlobHash } from '../../base/digest.js';
 import { type LoadedNode, missing, NodeLoader } from './node-loader.js';
@@ -12,15 +12,15 @@ import { TreeOrder } from './tree-order.js';
 export type { NodeSource } from './node-source.js';
 
 export interface ItemsOptions {
-  /** Only the entry at this path and those below it; absent or empty for all. */
+  /** Only the entry at this path and those under it. Absent or empty for all. */
   readonly path?: string | undefined;
-  /** Only entries whose path comes later than this one. */
+  /** Only entries whose path sorts after this one. */
   readonly after?: string | undefined;
 }
 
 export class TreeReader {
   readonly itemCount: number;
-  /** Sum of the sizes of the files, equal files counted as often as they appear. */
+  /** Total size of the files, counting duplicates each time. */
   readonly fileBytes: number;
   readonly #loader: NodeLoader;
   readonly #root: LoadedNode;
@@ -32,15 +32,15 @@ export class TreeReader {
     this.fileBytes = root.fileBytes;
   }
 
-  /** `not_found` without the root's blob; `invalid_argument` when it is no node of a tree. */
+  /** Throws `not_found` if the root is missing, and `invalid_argument` if it is not a tree node. */
   static async open(source: NodeSource, root: BlobHash): Promise<TreeReader> {
     const loader = new NodeLoader(source);
     return new TreeReader(loader, await loader.root(root));
   }
 
   /**
-   * Yields entries in order of path. Nodes without such entries are not read. `not_found` when a node is
-   * missing, `invalid_argument` when the tree is not well formed; the entries yielded before that are valid.
+   * Yields entries in path order, reading only the nodes that it needs. Throws `not_found` for a missing node and
+   * `invalid_argument` for a malformed tree; entries yielded before that are valid.
    */
   async *items({ path = '', after = '' }: ItemsOptions = {}): AsyncGenerator<TreeItem> {
     const order = new TreeOrder();
@@ -75,7 +75,7 @@ export class TreeReader {
     }
   }
 
-  /** The entry at exactly this path. A directory that holds something has none. Fails as `items` does. */
+  /** Returns the entry at exactly this path. A non-empty directory has none. Throws as `items` does. */
   async find(path: string): Promise<TreeItem | undefined> {
     let { node } = this.#root;
     let bound: string | undefined;

@@ -1,5 +1,5 @@
-// BLAKE3 in WebAssembly for web pages. The package keeps its WebAssembly inside its JavaScript, so that bundlers cannot
-// lose it. All hashers share one module, which holds the state of one hasher at a time; the others keep theirs saved.
+// BLAKE3 in WebAssembly, for browsers. The package embeds its WebAssembly in JavaScript, so bundlers cannot lose it.
+// All hashers share one module and swap their state in and out of it.
 
 import { createBLAKE3 } from 'hash-wasm';
 import { toDigest, toHash } from '../../base/digest.js';

@@ -1,14 +1,15 @@
-// What a BLAKE3 implementation offers. All engines give the same digests. `hasher.ts` chooses one in Node; pages have their own.
+// The interface of a BLAKE3 implementation. All engines give the same digests. `hasher.ts` picks one for Node; browsers
+// use `browser-engine.ts`.
 
 import type { BlobHash, Digest } from '../../base/digest.js';
 
-/** Hashes a blob piece by piece. Pass all bytes to `update`, then call either `digest` or `discard` once. */
+/** An incremental hasher. Pass all bytes to `update`, then call either `digest` or `discard`, once. */
 export interface Hasher {
-  /** Reads the bytes before it returns and does not keep them. */
+  /** Consumes the bytes synchronously and does not retain them. */
   update(bytes: Uint8Array): void;
   /** The digest of all bytes so far. Ends the hasher. */
   digest(): Digest;
-  /** Ends the hasher without a digest, and frees what it holds. */
+  /** Ends the hasher without a digest, and frees its memory. */
   discard(): void;
 }
 

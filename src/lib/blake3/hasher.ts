@@ -1,18 +1,18 @@
-// BLAKE3 for the other rooms: native if it loads, WebAssembly otherwise.
+// BLAKE3 hashing in Node: native if the addon loads, otherwise WebAssembly.
 
 import { type BlobHash, type Digest, toDigest } from '../../base/digest.js';
 import type { HashEngine, Hasher } from './hash-engine.js';
 import { nativeEngine } from './native-engine.js';
 import { wasmEngine } from './wasm-engine.js';
 
-/** The engine behind `createHasher` and `digestBlob`, to be named in logs and benches. */
+/** The engine in use, for logs and benchmarks. */
 export const hashEngine: HashEngine = nativeEngine ?? wasmEngine;
 
 export function hashBytes(bytes: Uint8Array): BlobHash {
   return hashEngine.hash(bytes);
 }
 
-/** The digest of a blob that is in memory as a whole. */
+/** Returns the digest of an in-memory blob. */
 export function digestBlob(bytes: Uint8Array): Digest {
   return toDigest(hashBytes(bytes), bytes.length);
 }

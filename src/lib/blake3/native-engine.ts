@@ -1,5 +1,5 @@
-// BLAKE3 by `@napi-rs/blake-hash`, several times as fast as WebAssembly. The package
-// is an optional dependency: the engine is undefined where no build of it loads.
+// BLAKE3 with `@napi-rs/blake-hash`, several times faster than WebAssembly. The package is an optional dependency; the
+// engine is undefined if it does not load.
 
 import { createRequire } from 'node:module';
 import { type BlobHash, hashLength, toDigest, toHash } from '../../base/digest.js';
@@ -18,7 +18,7 @@ function loadNative(): NativeModule | undefined {
 
 const decoded = Buffer.alloc(hashLength);
 
-/** The module returns the hash as text: a buffer allocated by the module would cost more to release than 2 KiB to hash. */
+/** Takes the hash as text, because freeing a buffer allocated by the addon costs more than hashing 2 KiB. */
 function decodeHash(text: string): BlobHash {
   assert(decoded.write(text, 'base64url') === hashLength, 'the native hash has 32 bytes');
   return toHash(new Uint8Array(decoded));

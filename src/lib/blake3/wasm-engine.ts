@@ -1,5 +1,5 @@
-// BLAKE3 in WebAssembly, which runs everywhere. A hasher takes up WebAssembly memory until it is ended. The module is
-// loaded with the first hash, synchronously: a top-level `await` would keep CommonJS programs from requiring the library.
+// BLAKE3 in WebAssembly, the portable fallback. A hasher holds WebAssembly memory until it is ended. The module is
+// loaded synchronously on first use, since a top-level `await` would stop CommonJS programs from requiring the library.
 
 import { createRequire } from 'node:module';
 import { toDigest, toHash } from '../../base/digest.js';

@@ -1,5 +1,5 @@
-// Bounds what a peer may ask of us for nothing: frames that are cheap to send, cost us work, and bring nobody further. Each
-// spends some of our patience, which comes back with time, and with what we send. Who behaves never notices.
+// A token bucket against frame floods. Each unproductive frame (cheap for the peer to send, but work for the server)
+// costs a token. Time and outgoing DATA frames refill the bucket, so a well-behaved peer never empties it.
 
 import type { Clock } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -7,7 +7,7 @@ import { ConnectionError, errorCodes } from './protocol.js';
 
 export class FloodBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
-  #left: number = limits.floodTokensCountMax;
+  #tokens: number = limits.floodTokensCountMax;
   #countedAt: number;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
@@ -15,22 +15,22 @@ export class FloodBudget {
     this.#countedAt = clock.monotonic();
   }
 
-  /** `enhanceYourCalm` when it is used up. */
+  /** Takes a token. Throws ENHANCE_YOUR_CALM if none is left. */
   spend(): void {
-    this.#left -= 1;
-    if (this.#left < 0) this.#recover();
-    if (this.#left < 0) throw new ConnectionError(errorCodes.enhanceYourCalm, 'too many frames that bring nothing');
+    this.#tokens -= 1;
+    if (this.#tokens < 0) this.#recover();
+    if (this.#tokens < 0) throw new ConnectionError(errorCodes.enhanceYourCalm, 'too many unproductive frames');
   }
 
-  /** To be called for each frame of data that we send. Some peers answer it with a wider window and a ping, to measure. */
-  regain(): void {
-    if (this.#left < limits.floodTokensCountMax) this.#left += limits.floodTokensPerDataFrame;
+  /** Call for each DATA frame sent. Some peers respond with a WINDOW_UPDATE and a PING, to estimate bandwidth. */
+  refill(): void {
+    if (this.#tokens < limits.floodTokensCountMax) this.#tokens += limits.floodTokensPerDataFrame;
   }
 
   #recover(): void {
     const now = this.#clock.monotonic();
     const recovered = ((now - this.#countedAt) / 1000) * limits.floodTokensPerSecond;
     this.#countedAt = now;
-    this.#left = Math.min(limits.floodTokensCountMax, this.#left + recovered);
+    this.#tokens = Math.min(limits.floodTokensCountMax, this.#tokens + recovered);
   }
 }

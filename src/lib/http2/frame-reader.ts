@@ -1,6 +1,6 @@
-// Cuts what a client sends into frames, however the network has cut it. A frame is handed out whole, and lies in the socket's
-// own buffer unless it came in pieces. Payloads of DATA pass through in the pieces in which they come; only those with padding,
-// which hardly anybody sends, are gathered like other frames. So at most one frame of `initialFrameBytesMax` is held.
+// Splits a client's byte stream into frames. A frame is delivered whole, as a view of the socket's buffer unless it
+// spans reads. Unpadded DATA payloads are streamed as they arrive; padded ones are rare and are buffered like other
+// frames. At most one frame of `initialFrameBytesMax` is buffered.
 
 import {
   ConnectionError,
@@ -12,11 +12,11 @@ import {
   readUint32,
 } from './protocol.js';
 
-/** May throw a `ConnectionError`. Nothing more must be read then. */
+/** Any method may throw a `ConnectionError`, after which the reader must not be used. */
 export interface FrameListener {
   /** A whole frame. */
   frame(type: number, flags: number, streamId: number, payload: Buffer): void;
-  /** The beginning of a frame of DATA that has no padding. Its `length` bytes follow, and then its end. */
+  /** Starts an unpadded DATA frame. Calls of `data` with `length` bytes in total follow, then `dataEnds`. */
   dataBegins(flags: number, streamId: number, length: number): void;
   data(piece: Buffer): void;
   dataEnds(): void;
@@ -24,7 +24,7 @@ export interface FrameListener {
 
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
-interface CutFrame {
+interface PartialFrame {
   readonly type: number;
   readonly flags: number;
   readonly streamId: number;
@@ -34,13 +34,13 @@ interface CutFrame {
 export class FrameReader {
   readonly #listener: FrameListener;
   #prefaceBytes = 0;
-  /** The first bytes of a head whose others have not come, and how many they are. */
+  /** A partially received frame header, and its length so far. */
   readonly #head = new Uint8Array(frameHeadBytes);
   #headBytes = 0;
-  /** A frame of which only a part has come, and how much of it. */
-  #cut: CutFrame | undefined;
+  /** A partially received frame, and its payload length so far. */
+  #cut: PartialFrame | undefined;
   #cutBytes = 0;
-  /** How much of a frame of DATA is still to come. */
+  /** Remaining payload bytes of the current DATA frame. */
   #dataLeft = 0;
 
   constructor(listener: FrameListener) {
@@ -60,7 +60,7 @@ export class FrameReader {
     let at = 0;
     while (at < chunk.length && this.#prefaceBytes < preface.length) {
       if (chunk[at++] !== preface[this.#prefaceBytes++]) {
-        throw new ConnectionError(errorCodes.protocolError, 'this is not HTTP/2');
+        throw new ConnectionError(errorCodes.protocolError, 'invalid connection preface');
       }
     }
     return at;
@@ -74,7 +74,7 @@ export class FrameReader {
     return end;
   }
 
-  #fill(cut: CutFrame, chunk: Buffer, start: number): number {
+  #fill(cut: PartialFrame, chunk: Buffer, start: number): number {
     const { type, flags, streamId, payload } = cut;
     const copied = chunk.copy(payload, this.#cutBytes, start);
     this.#cutBytes += copied;
@@ -85,7 +85,7 @@ export class FrameReader {
     return start + copied;
   }
 
-  /** Reads a head, and the payload if that is here. Returns where to go on. */
+  /** Reads a frame header, and the payload if it is complete. Returns the next offset. */
   #begin(chunk: Buffer, start: number): number {
     let at = start;
     let head: Uint8Array = chunk;
@@ -105,7 +105,7 @@ export class FrameReader {
     const flags = head[headAt + 4]!;
     const streamId = readUint32(head, headAt + 5) & 0x7fffffff;
     if (length > initialFrameBytesMax) {
-      throw new ConnectionError(errorCodes.frameSizeError, `a frame has ${length} bytes`);
+      throw new ConnectionError(errorCodes.frameSizeError, `frame of ${length} bytes is too large`);
     }
     if (type === frameTypes.data && (flags & frameFlags.padded) === 0) {
       this.#listener.dataBegins(flags, streamId, length);

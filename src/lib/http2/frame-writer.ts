@@ -1,5 +1,5 @@
-// Puts frames together, and writes those of one turn of the event loop at once. Short payloads are copied behind their heads
-// into memory that is used again; long ones are sent from where they lie.
+// Encodes frames, and coalesces those of one event loop turn into one socket write. Short payloads are copied next to
+// their frame headers in pooled buffers; long ones are sent without copying.
 
 import type { Socket } from 'node:net';
 import { BufferPool } from '../../base/async/buffer-pool.js';
@@ -15,18 +15,18 @@ import {
   writeUint32,
 } from './protocol.js';
 
-const spares = new BufferPool(limits.frameBufferBytes * limits.frameBufferPoolCountMax);
+const bufferPool = new BufferPool(limits.frameBufferBytes * limits.frameBufferPoolCountMax);
 
-/** With this a header block says that its encoder's table has no room (RFC 7541, section 6.3). */
+/** A dynamic table size update to 0 (RFC 7541, section 6.3). */
 const emptyTable = Uint8Array.of(0x20);
 
 export class FrameWriter {
   readonly #socket: Socket;
   #buffer: Uint8Array | undefined;
-  /** Where the bytes begin and end in the buffer that are not among the pieces yet. */
+  /** The range of `#buffer` that has not been moved to `#pieces` yet. */
   #start = 0;
   #end = 0;
-  /** What is to be written, in order, and how many bytes that is. */
+  /** Output queued for the socket, and its total size. */
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #callbacks: (() => void)[] = [];
@@ -36,23 +36,23 @@ export class FrameWriter {
     this.#socket = socket;
   }
 
-  /** The socket wants no more until it drains. */
+  /** Whether the socket signals backpressure. */
   get isFull(): boolean {
     return this.#socket.writableNeedDrain;
   }
 
-  /** Bytes that have not left, here and in the socket. */
+  /** Bytes buffered here and in the socket. */
   get unsentBytes(): number {
     return this.#piecesBytes + this.#end - this.#start + this.#socket.writableLength;
   }
 
-  /** A frame with a short payload, which may change afterwards. */
+  /** Writes a frame. A short payload is copied, so the caller may reuse it. */
   frame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
     this.head(payload.length, type, flags, streamId);
     this.payload(payload);
   }
 
-  /** Only the head of a frame. `payload` must be called for its bytes. */
+  /** Writes only a frame header. The caller must follow it with `payload`. */
   head(length: number, type: number, flags: number, streamId: number): void {
     const buffer = this.#reserve(frameHeadBytes);
     const at = this.#end;
@@ -65,7 +65,7 @@ export class FrameWriter {
     this.#end += frameHeadBytes;
   }
 
-  /** Long ones must not change until `whenSent` calls back. */
+  /** A long payload is not copied, and must not change until `whenSent` calls back. */
   payload(bytes: Uint8Array): void {
     if (bytes.length > limits.copiedPayloadBytesMax) {
       this.#cut();
@@ -76,12 +76,12 @@ export class FrameWriter {
     this.#end += bytes.length;
   }
 
-  /** Calls back when everything so far has left, or never will. */
+  /** Calls back when everything written so far has been sent or discarded. */
   whenSent(callback: () => void): void {
     this.#callbacks.push(callback);
   }
 
-  /** The peer keeps a table of headers of so many bytes. We use none, but have to confirm a smaller one. */
+  /** Applies the peer's HEADER_TABLE_SIZE. The encoder uses no dynamic table, but must still confirm a reduction. */
   limitTable(bytes: number): void {
     this.#confirmsTable ||= bytes < initialTableBytes;
   }
@@ -110,7 +110,7 @@ export class FrameWriter {
     this.frame(frameTypes.windowUpdate, 0, streamId, numbers(bytes));
   }
 
-  /** `why` is for the people who run the peer. */
+  /** `why` is sent as debug data. */
   goAway(lastStreamId: number, code: ErrorCode, why = ''): void {
     this.frame(frameTypes.goAway, 0, 0, Buffer.concat([numbers(lastStreamId, code), Buffer.from(why)]));
   }
@@ -138,14 +138,14 @@ export class FrameWriter {
     if (pieces.length > 0) this.#socket.uncork();
   }
 
-  /** The buffer with room for so many bytes behind `#end`. */
+  /** Returns the buffer, with at least `bytes` free after `#end`. */
   #reserve(bytes: number): Uint8Array {
     if (this.#end + bytes > limits.frameBufferBytes) this.#giveUpBuffer();
-    this.#buffer ??= spares.take(limits.frameBufferBytes);
+    this.#buffer ??= bufferPool.take(limits.frameBufferBytes);
     return this.#buffer;
   }
 
-  /** Moves what is in the buffer to the pieces. */
+  /** Moves the buffered bytes to `#pieces`. */
   #cut(): void {
     if (this.#end > this.#start) this.#push(this.#buffer!.subarray(this.#start, this.#end));
     this.#start = this.#end;
@@ -160,12 +160,12 @@ export class FrameWriter {
     const buffer = this.#buffer;
     if (buffer === undefined) return;
     if (this.#start === 0 && this.#socket.writableLength > 0) {
-      // These bytes wait behind others, maybe for long, and must not keep the whole buffer meanwhile.
+      // The socket is backed up, so copy these bytes instead of pinning the whole buffer while they wait.
       this.#push(buffer.slice(0, this.#end));
-      spares.give(buffer);
+      bufferPool.give(buffer);
     } else {
       this.#cut();
-      this.#callbacks.push(() => spares.give(buffer));
+      this.#callbacks.push(() => bufferPool.give(buffer));
     }
     this.#buffer = undefined;
     this.#start = 0;

@@ -1,5 +1,5 @@
-// Headers of answers, encoded for HPACK (RFC 7541). Each block stands for itself: it refers to nothing but the table that both
-// sides know from the beginning. So a block can be made once, and sent on any connection.
+// HPACK encoding of response headers (RFC 7541). It uses only the static table, so a block can be encoded once and sent
+// on any connection.
 
 import { assert } from '../../base/errors.js';
 import { staticTable } from './static-table.js';
@@ -7,7 +7,7 @@ import { staticTable } from './static-table.js';
 /** Names are lower-case. Pseudo-headers come first. */
 export type HeaderFields = Readonly<Record<string, string | number | readonly string[]>>;
 
-/** Numbers in the table of whole headers, and of names. */
+/** Static table indices, by name and value and by name alone. */
 const headerNumbers = new Map<string, number>();
 const nameNumbers = new Map<string, number>();
 for (const [index, [name, value]] of staticTable.entries()) {
@@ -18,7 +18,7 @@ for (const [index, [name, value]] of staticTable.entries()) {
 export class HeaderBlock {
   readonly bytes: Uint8Array;
 
-  /** Values are text of one byte a character, without line breaks. */
+  /** Values must be Latin-1, without line breaks. */
   constructor(readonly fields: HeaderFields) {
     const bytes: number[] = [];
     for (const name in fields) {
@@ -36,14 +36,14 @@ function write(bytes: number[], name: string, value: string): void {
     bytes.push(0x80 | known);
     return;
   }
-  // A literal that the other side need not remember.
+  // A literal without indexing.
   const nameNumber = nameNumbers.get(name) ?? 0;
   writeNumber(bytes, 4, nameNumber);
   if (nameNumber === 0) writeText(bytes, name);
   writeText(bytes, value);
 }
 
-/** Writes a number to the last bits of a byte whose other bits are zero, and to as many more bytes as it needs. */
+/** Writes an HPACK integer with a prefix of `bits` bits. The other bits of the first byte are zero. */
 function writeNumber(bytes: number[], bits: number, value: number): void {
   const mask = (1 << bits) - 1;
   if (value < mask) {
@@ -60,7 +60,7 @@ function writeText(bytes: number[], text: string): void {
   writeNumber(bytes, 7, text.length);
   for (let at = 0; at < text.length; at++) {
     const byte = text.charCodeAt(at);
-    assert(byte < 0x100 && byte !== 0 && byte !== 0x0a && byte !== 0x0d, 'a header is one line of single bytes');
+    assert(byte < 0x100 && byte !== 0 && byte !== 0x0a && byte !== 0x0d, 'a header is Latin-1 without NUL, CR or LF');
     bytes.push(byte);
   }
 }

@@ -1,19 +1,19 @@
-// Reads header blocks (HPACK, RFC 7541). Every block of a connection must be read, whoever wants it, since blocks refer to the
-// headers of earlier ones. Such headers are objects that are made once, and may carry what was found out about them.
+// HPACK decoder (RFC 7541). Every header block of a connection must be decoded, even for a refused stream, since it may
+// update the dynamic table. Table entries are shared `Header` objects, which cache their validation result.
 
 import { limits } from '../../base/limits.js';
 import { decodeHuffman } from './huffman.js';
 import { ConnectionError, errorCodes, initialTableBytes } from './protocol.js';
 import { staticTable } from './static-table.js';
 
-/** What a header counts for beside its text. */
+/** Per-entry overhead in the size of a table (RFC 7541, section 4.1). */
 const headerBytes = 32;
-/** A ring of this length has room for as many headers as the table can hold. */
+/** The most entries that the dynamic table can hold. */
 const ringLength = initialTableBytes / headerBytes;
 
 export class Header {
   readonly bytes: number;
-  /** Undefined until `request-headers.ts` has looked at it. */
+  /** Undefined until `request-headers.ts` has classified the header. */
   kind: 'pseudo' | 'single' | 'regular' | 'invalid' | undefined;
 
   constructor(
@@ -27,19 +27,19 @@ export class Header {
 const staticHeaders = staticTable.map(([name, value]) => new Header(name, value));
 
 export class HeaderDecoder {
-  /** Headers of earlier blocks. The newest one is at `#newest`, older ones lie before it, `#count` in all. */
+  /** The dynamic table, as a ring buffer of `#count` entries that ends at `#newest`. */
   readonly #ring: (Header | undefined)[] = new Array(ringLength);
   #newest = 0;
   #count = 0;
   #tableBytes = 0;
-  /** What the encoder wants the table to hold. */
+  /** The table size that the encoder has set. */
   #capacity = initialTableBytes;
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
 
   /**
-   * The headers in order; undefined when they are more than we take. `compressionError` for a block that cannot be read. The
-   * bytes may change afterwards.
+   * Returns the headers in order, or undefined if they exceed `headerListBytesMax`. Throws COMPRESSION_ERROR for an
+   * invalid block. Does not retain the bytes.
    */
   decode(block: Buffer): Header[] | undefined {
     this.#block = block;
@@ -50,7 +50,7 @@ export class HeaderDecoder {
     while (this.#at < block.length) {
       const first = block[this.#at]!;
       if ((first & 0xe0) === 0x20) {
-        if (!mayResize) throw unreadable('the table changes in the middle of a block');
+        if (!mayResize) throw unreadable('table size update after a header field');
         this.#resize(this.#number(5));
         continue;
       }
@@ -73,7 +73,7 @@ export class HeaderDecoder {
   #known(index: number): Header {
     const back = index - 1 - staticHeaders.length;
     const header = back < 0 ? staticHeaders[index - 1] : this.#ring[(this.#newest - back) & (ringLength - 1)];
-    if (header === undefined || back >= this.#count) throw unreadable(`there is no header ${index}`);
+    if (header === undefined || back >= this.#count) throw unreadable(`no table entry ${index}`);
     return header;
   }
 
@@ -87,7 +87,7 @@ export class HeaderDecoder {
   }
 
   #resize(capacity: number): void {
-    if (capacity > initialTableBytes) throw unreadable(`a table of ${capacity} bytes was not agreed on`);
+    if (capacity > initialTableBytes) throw unreadable(`table size ${capacity} exceeds the limit`);
     this.#capacity = capacity;
     this.#makeSpace(0);
   }
@@ -101,7 +101,7 @@ export class HeaderDecoder {
     }
   }
 
-  /** A number that begins in the last bits of the next byte. */
+  /** Reads an HPACK integer with a prefix of `bits` bits. */
   #number(bits: number): number {
     const mask = (1 << bits) - 1;
     let value = this.#byte() & mask;
@@ -111,12 +111,12 @@ export class HeaderDecoder {
       value += (byte & 0x7f) << shift;
       if (byte < 0x80) return value;
     }
-    throw unreadable('a number is too large');
+    throw unreadable('integer too large');
   }
 
   #byte(): number {
     const byte = this.#block[this.#at++];
-    if (byte === undefined) throw unreadable('it ends in its middle');
+    if (byte === undefined) throw unreadable('truncated');
     return byte;
   }
 
@@ -125,12 +125,12 @@ export class HeaderDecoder {
     const length = this.#number(7);
     const start = this.#at;
     const end = start + length;
-    if (end > this.#block.length) throw unreadable('it ends in its middle');
+    if (end > this.#block.length) throw unreadable('truncated');
     this.#at = end;
     return isHuffman ? decodeHuffman(this.#block, start, end) : this.#block.toString('latin1', start, end);
   }
 }
 
 function unreadable(why: string): ConnectionError {
-  return new ConnectionError(errorCodes.compressionError, `a header block cannot be read: ${why}`);
+  return new ConnectionError(errorCodes.compressionError, `invalid header block: ${why}`);
 }

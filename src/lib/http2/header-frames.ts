@@ -1,31 +1,31 @@
-// Puts together the header blocks that clients send, from a frame of HEADERS and those that continue it (RFC 9113, section 6.2).
+// Reassembles a header block from a HEADERS frame and its CONTINUATION frames (RFC 9113, section 6.2).
 
 import { limits } from '../../base/limits.js';
 import { ConnectionError, errorCodes, frameFlags, readUint32 } from './protocol.js';
 
 export interface ReceivedBlock {
   readonly streamId: number;
-  /** The stream has nothing behind these headers. */
+  /** Whether END_STREAM is set. */
   readonly isEnd: boolean;
   /** Valid until the next frame. */
   readonly bytes: Buffer;
 }
 
 export class HeaderFrames {
-  /** A block whose end has not come. */
+  /** The incomplete block, if any. */
   #open: (Omit<ReceivedBlock, 'bytes'> & { readonly parts: Buffer[] }) | undefined;
   #openBytes = 0;
 
-  /** The stream of a block that is not complete. No other frame may come then. */
+  /** The stream of the incomplete block. Only its CONTINUATION frames may follow. */
   get openStreamId(): number | undefined {
     return this.#open?.streamId;
   }
 
-  /** Takes a frame of HEADERS. Returns the block if it is complete. */
+  /** Takes a HEADERS frame. Returns the block if it is complete. */
   begin(flags: number, streamId: number, payload: Buffer): ReceivedBlock | undefined {
     let bytes = (flags & frameFlags.padded) === 0 ? payload : withoutPadding(payload);
     if ((flags & frameFlags.priority) !== 0) {
-      if (bytes.length < 5) throw new ConnectionError(errorCodes.frameSizeError, 'a priority is cut off');
+      if (bytes.length < 5) throw new ConnectionError(errorCodes.frameSizeError, 'truncated priority field');
       refuseSelfDependence(streamId, bytes);
       bytes = bytes.subarray(5);
     }
@@ -36,14 +36,14 @@ export class HeaderFrames {
     return undefined;
   }
 
-  /** Takes a frame of CONTINUATION. Returns the block if it is complete. */
+  /** Takes a CONTINUATION frame. Returns the block if it is complete. */
   continue(flags: number, payload: Buffer): ReceivedBlock | undefined {
-    if (this.#open === undefined) throw new ConnectionError(errorCodes.protocolError, 'nothing is to be continued');
+    if (this.#open === undefined) throw new ConnectionError(errorCodes.protocolError, 'unexpected CONTINUATION frame');
     const { streamId, isEnd, parts } = this.#open;
     parts.push(Buffer.from(payload));
     this.#openBytes += payload.length;
     if (this.#openBytes > limits.headerBlockBytesMax || parts.length > limits.headerFramesCountMax) {
-      throw new ConnectionError(errorCodes.enhanceYourCalm, 'the headers do not end');
+      throw new ConnectionError(errorCodes.enhanceYourCalm, 'header block too large');
     }
     if ((flags & frameFlags.endHeaders) === 0) return undefined;
     this.#open = undefined;
@@ -51,11 +51,11 @@ export class HeaderFrames {
   }
 }
 
-/** The payload of a frame that has the flag `padded`. */
+/** Strips the padding from the payload of a PADDED frame. */
 export function withoutPadding(payload: Buffer): Buffer {
   const padding = payload[0];
-  if (padding === undefined) throw new ConnectionError(errorCodes.frameSizeError, 'a frame lacks its padding');
-  if (padding >= payload.length) throw new ConnectionError(errorCodes.protocolError, 'a frame is all padding');
+  if (padding === undefined) throw new ConnectionError(errorCodes.frameSizeError, 'missing pad length');
+  if (padding >= payload.length) throw new ConnectionError(errorCodes.protocolError, 'padding exceeds the payload');
   return payload.subarray(1, payload.length - padding);
 }
 

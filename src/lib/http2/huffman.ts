@@ -1,10 +1,10 @@
-// Decodes strings in the Huffman code of HPACK (RFC 7541, appendix B), half a byte at a time.
+// Decodes HPACK's Huffman code (RFC 7541, appendix B) with a state machine that takes four bits per step.
 
 import { ConnectionError, errorCodes } from './protocol.js';
 
 /**
- * How many bits each byte's code has, and last the code that marks an end, as digits of base 36. The code is canonical: codes of
- * one length are consecutive numbers, in the order of their bytes, so the lengths are all there is to know.
+ * The code length of each byte and finally of EOS, as base-36 digits. The code is canonical, so the lengths determine
+ * it: codes of equal length are consecutive, in byte order.
  */
 const codeLengths =
   'dnsssssssoussussssssssusssssssss6aacd68baa8b8666555666666678f6cad67777777777777777777777878djde6f5656566657766656765567777' +
@@ -12,7 +12,7 @@ const codeLengths =
   'rrrrrsrrrrrqu';
 const endMark = 256;
 
-/** What follows half a byte: the next node of the code's tree, and the byte that ended on the way to it. */
+/** A step yields the next node of the code tree, and either a decoded byte or one of these two values. */
 const nothing = -1;
 const invalid = -2;
 
@@ -58,7 +58,7 @@ function buildSteps() {
       steps.ended[node * 16 + half] = found;
     }
   }
-  // A string is filled up to a whole byte with ones, the beginning of the end mark.
+  // A string is padded to a whole byte with ones, a prefix of EOS.
   const paddings = new Uint8Array(children.length);
   for (let node = 0, bits = 0; bits < 8; bits++) {
     paddings[node] = 1;
@@ -71,7 +71,7 @@ function buildSteps() {
 const bytesPerByteMax = 8 / 5;
 let decoded = Buffer.alloc(1024);
 
-/** The text of these bytes, a character for each byte. `compressionError` when they are not in the code. */
+/** Decodes to a Latin-1 string. Throws COMPRESSION_ERROR for invalid input. */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
   if ((end - start) * bytesPerByteMax > decoded.length) decoded = Buffer.alloc(2 * (end - start));
   let node = 0;
@@ -82,11 +82,10 @@ export function decodeHuffman(bytes: Uint8Array, start: number, end: number): st
       const step = node * 16 + ((byte >> shift) & 15);
       const found = ended[step]!;
       if (found >= 0) decoded[length++] = found;
-      else if (found === invalid) throw new ConnectionError(errorCodes.compressionError, 'a string ends in its middle');
+      else if (found === invalid) throw new ConnectionError(errorCodes.compressionError, 'EOS inside a Huffman string');
       node = next[step]!;
     }
   }
-  if (mayEnd[node] !== 1)
-    throw new ConnectionError(errorCodes.compressionError, 'a string ends with other bits than ones');
+  if (mayEnd[node] !== 1) throw new ConnectionError(errorCodes.compressionError, 'invalid Huffman padding');
   return decoded.toString('latin1', 0, length);
 }

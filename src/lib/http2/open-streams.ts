@@ -1,5 +1,5 @@
-// Counts the open streams of all connections that one thread serves at one address. The limits on connections and on the streams of each
-// multiply to millions, so this is the limit that bounds their memory. Every connection may open a few streams whatever the others hold.
+// Limits the open streams of all connections on one thread and listener. The per-connection limits multiply to millions
+// of streams, so this is what bounds their memory. Each connection is still guaranteed a few streams.
 
 import { limits } from '../../base/limits.js';
 
@@ -11,7 +11,7 @@ export class OpenStreams {
     this.#countMax = countMax;
   }
 
-  /** Counts a new stream of a connection that has `ownCount` open, unless it must be refused. */
+  /** Admits and counts a new stream for a connection with `ownCount` open streams, or returns false. */
   open(ownCount: number): boolean {
     if (ownCount >= limits.streamsPerSessionCountMax) return false;
     if (this.#count >= this.#countMax && ownCount >= limits.streamsPerSessionCountMin) return false;

@@ -1,4 +1,4 @@
-// Numbers of RFC 9113, and the errors that end a connection.
+// The constants of RFC 9113, and its connection error.
 
 export const frameTypes = {
   data: 0,
@@ -40,15 +40,15 @@ export const errorCodes = {
 export type ErrorCode = (typeof errorCodes)[keyof typeof errorCodes];
 
 export const frameHeadBytes = 9;
-/** Both sides begin with these. */
+/** Initial values for both endpoints. */
 export const initialWindowBytes = 65_535;
 export const initialFrameBytesMax = 16_384;
 export const initialTableBytes = 4096;
-/** No window may grow beyond this. */
+/** The largest flow-control window. */
 export const windowBytesMax = 2 ** 31 - 1;
 export const lastStreamIdMax = 2 ** 31 - 1;
 
-/** The peer broke a rule after which nothing that it sends can be trusted. */
+/** A protocol violation that ends the whole connection (RFC 9113, section 5.4.1). */
 export class ConnectionError extends Error {
   constructor(
     readonly code: ErrorCode,

@@ -1,40 +1,40 @@
-// How much a peer may send before it hears from us again (RFC 9113, section 5.2).
+// The receiver's side of a flow-control window (RFC 9113, section 5.2).
 
 export class ReceiveWindow {
   #size: number;
-  /** What the peer may send now. */
+  /** Bytes that the peer may still send. */
   #left: number;
-  /** Bytes that were taken, and of which the peer does not know yet. */
-  #untold = 0;
+  /** Consumed bytes not yet announced in a WINDOW_UPDATE. */
+  #unannounced = 0;
 
   constructor(bytes: number) {
     this.#size = bytes;
     this.#left = bytes;
   }
 
-  /** Counts bytes that have come; false when they are more than were allowed. */
+  /** Counts received bytes. Returns false if they exceed the window. */
   receive(bytes: number): boolean {
     this.#left -= bytes;
     return this.#left >= 0;
   }
 
-  /** Counts bytes that need no room any more. Returns what to tell the peer: nothing, until it is worth a frame. */
+  /** Counts consumed bytes. Returns the WINDOW_UPDATE increment to send: 0 until half the window is consumed. */
   take(bytes: number): number {
-    this.#untold += bytes;
-    return this.#untold < this.#size / 2 ? 0 : this.#tell();
+    this.#unannounced += bytes;
+    return this.#unannounced < this.#size / 2 ? 0 : this.#announce();
   }
 
-  /** Lets the peer send so many more at a time. Returns what to tell it. */
+  /** Enlarges the window. Returns the WINDOW_UPDATE increment to send. */
   widen(bytes: number): number {
     this.#size += bytes;
-    this.#untold += bytes;
-    return this.#tell();
+    this.#unannounced += bytes;
+    return this.#announce();
   }
 
-  #tell(): number {
-    const told = this.#untold;
-    this.#left += told;
-    this.#untold = 0;
-    return told;
+  #announce(): number {
+    const increment = this.#unannounced;
+    this.#left += increment;
+    this.#unannounced = 0;
+    return increment;
   }
 }

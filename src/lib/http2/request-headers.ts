@@ -1,22 +1,22 @@
-// The headers of a request as one object, if they are what a request may have (RFC 9113, section 8). A header that came before is
-// judged already, since the decoder hands out the same object again.
+// Validates a request's headers (RFC 9113, section 8) and collects them in one object. The result of validation is
+// cached on each `Header`, which the decoder reuses for indexed fields.
 
 import type { IncomingHttpHeaders } from 'node:http2';
 import type { Header } from './header-decoder.js';
 
-/** Names are lower-case; pseudo-headers are among them. */
+/** Keyed by lower-case name, including pseudo-headers. */
 export type RequestHeaders = IncomingHttpHeaders;
 
-/** The values that each pseudo-header may have. The port checks the authority further. */
+/** Valid values of each pseudo-header. The host and origin check validates the authority further. */
 const pseudoValues: ReadonlyMap<string, RegExp> = new Map([
   [':method', /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/],
   [':scheme', /^[A-Za-z][A-Za-z0-9+.-]*$/],
   [':authority', /^[!-~]*$/],
   [':path', /^[/*][!-~\x80-\xff]*$/],
 ]);
-/** They are about one connection alone, and HTTP/2 has other ways to say the same. */
+/** Connection-specific headers, which HTTP/2 forbids. */
 const forbiddenNames = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade']);
-/** Two of them would leave open which one counts. */
+/** Headers for which a duplicate would be ambiguous. */
 const singleNames = new Set(['host', 'content-length', 'content-type', 'authorization', 'range']);
 
 const regularName = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
@@ -31,7 +31,7 @@ function kindOf({ name, value }: Header): NonNullable<Header['kind']> {
   return singleNames.has(name) ? 'single' : 'regular';
 }
 
-/** Undefined when no request may have such headers. Of a request without a body, `content-length` may be there all the same. */
+/** Returns undefined for a malformed request. Does not check `content-length` against the body. */
 export function requestHeaders(headers: readonly Header[]): RequestHeaders | undefined {
   const request: Record<string, string> = Object.create(null);
   let isPseudo = true;
@@ -55,7 +55,7 @@ function isComplete(request: Readonly<Record<string, string>>): boolean {
   return method !== undefined && scheme !== undefined && !!path && (authority ?? host) !== undefined;
 }
 
-/** Whether a request may have these behind its body. */
+/** Whether the headers are valid as request trailers. */
 export function areTrailers(headers: readonly Header[]): boolean {
   return headers.every((header) => {
     header.kind ??= kindOf(header);

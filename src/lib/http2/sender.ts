@@ -1,5 +1,5 @@
-// Sends the bodies of answers as fast as windows and the socket allow (RFC 9113, section 5.2): a frame of each stream in turn, so
-// that a small answer does not wait for a large one.
+// Sends response bodies, subject to flow control (RFC 9113, section 5.2) and socket backpressure. Streams take turns
+// round-robin, one frame each, so that a small response does not wait for a large one.
 
 import { nextTurn } from '../../base/clock.js';
 import { limits } from '../../base/limits.js';
@@ -17,30 +17,30 @@ import {
 } from './protocol.js';
 
 interface Piece {
-  /** What is left of it. */
+  /** The unsent remainder. */
   bytes: Uint8Array;
   readonly sent: (() => void) | undefined;
 }
 
-/** What one stream has to send behind the head of its answer. */
+/** The unsent body and trailers of one response. */
 export class OutgoingBody {
   readonly pieces: Piece[] = [];
-  /** What follows the pieces: trailers, or nothing but the end (`null`). Undefined while there may be more pieces. */
+  /** Trailers, or `null` to end without any. Undefined while more pieces may follow. */
   end: HeaderBlock | null | undefined;
-  /** Called when all of it has left. */
+  /** Called when the whole response has been sent. */
   sent: (() => void) | undefined;
   /** Bytes that were handed to the socket. */
   sentBytes = 0;
 
   constructor(
     readonly streamId: number,
-    /** How many bytes the peer takes for this stream now. Below zero when it has taken back what it had allowed. */
+    /** The stream's send window. Negative if the peer has reduced INITIAL_WINDOW_SIZE. */
     public window: number,
     /** Called when the end has been handed to the socket. */
     readonly ended: () => void,
   ) {}
 
-  /** Whether there is something that the stream's own window lets through. */
+  /** Whether there is anything that the stream's window allows to be sent. */
   get canSend(): boolean {
     return this.pieces.length > 0 ? this.window > 0 : this.end !== undefined;
   }
@@ -48,32 +48,32 @@ export class OutgoingBody {
 
 export class Sender {
   readonly #writer: FrameWriter;
-  readonly #patience: Pick<FloodBudget, 'regain'>;
-  /** Those that can send as far as their own windows go. */
+  readonly #floodBudget: Pick<FloodBudget, 'refill'>;
+  /** Bodies with output that their stream windows allow, in round-robin order. */
   readonly #ready = new Set<OutgoingBody>();
   #isScheduled = false;
-  /** What the peer takes on all streams together, in one frame, and on a new stream. */
+  /** The connection's send window, the largest frame, and the initial window of a stream. */
   #window = initialWindowBytes;
   #frameBytesMax = initialFrameBytesMax;
   initialWindow = initialWindowBytes;
 
-  constructor(writer: FrameWriter, patience: Pick<FloodBudget, 'regain'>) {
+  constructor(writer: FrameWriter, floodBudget: Pick<FloodBudget, 'refill'>) {
     this.#writer = writer;
-    this.#patience = patience;
+    this.#floodBudget = floodBudget;
   }
 
   set frameBytesMax(bytes: number) {
     this.#frameBytesMax = Math.min(bytes, limits.sentFrameBytesMax);
   }
 
-  /** Has everything sent that was written in this turn of the event loop. */
+  /** Schedules a flush for the end of this event loop turn. */
   schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     nextTurn(() => this.flush());
   }
 
-  /** To be called again when the socket drains: a full one gets nothing more. */
+  /** Does nothing while the socket is full, so it must be called again on `drain`. */
   flush(): void {
     this.#isScheduled = false;
     if (this.#writer.isFull) return;
@@ -82,7 +82,7 @@ export class Sender {
     if (!isAll) this.schedule();
   }
 
-  /** To be called when the body has more to send, or its window has changed. */
+  /** Call when the body has more to send, or its window has changed. */
   proceed(body: OutgoingBody): void {
     if (body.canSend) {
       this.#ready.add(body);
@@ -90,38 +90,38 @@ export class Sender {
     } else this.#ready.delete(body);
   }
 
-  /** Forgets the body. Its pieces are their owner's again. */
+  /** Discards the body and releases its pieces to their owner. */
   drop(body: OutgoingBody): void {
     this.#ready.delete(body);
     for (const { sent } of body.pieces) if (sent !== undefined) nextTurn(sent);
     body.pieces.length = 0;
   }
 
-  /** `flowControlError` when the window grows too large. */
+  /** Applies a WINDOW_UPDATE for the connection. Throws FLOW_CONTROL_ERROR on overflow. */
   widen(bytes: number): void {
     this.#window += bytes;
     if (this.#window > windowBytesMax)
-      throw new ConnectionError(errorCodes.flowControlError, 'the window is too large');
+      throw new ConnectionError(errorCodes.flowControlError, 'connection window overflow');
     if (this.#ready.size > 0) this.schedule();
   }
 
-  /** Returns whether that was all that the windows let through. */
+  /** Returns true if it wrote everything that the windows allow. */
   #writeBodies(): boolean {
-    let room = limits.socketWriteBytesMax;
-    // A body that is added again while it is its turn comes once more, behind the others.
+    let bytesLeft = limits.socketWriteBytesMax;
+    // A body that is re-added during iteration is visited again, after the others.
     for (const body of this.#ready) {
-      if (room <= 0) return false;
-      // Ends need no window.
+      if (bytesLeft <= 0) return false;
+      // Ending a stream needs no window.
       if (this.#window <= 0 && body.pieces.length > 0) continue;
       this.#ready.delete(body);
-      room -= this.#writeFrame(body);
+      bytesLeft -= this.#writeFrame(body);
       if (body.pieces.length === 0 && body.end !== undefined) this.#finish(body);
       else if (body.canSend) this.#ready.add(body);
     }
     return true;
   }
 
-  /** Writes a frame of DATA from as many pieces as it may hold, if there are any or it is to say the end. Returns its length. */
+  /** Writes one DATA frame, if there is data or an END_STREAM to send. Returns its payload length. */
   #writeFrame(body: OutgoingBody): number {
     const { pieces, streamId, end } = body;
     if (pieces.length === 0 && end !== null) return 0;
@@ -149,11 +149,11 @@ export class Sender {
     body.window -= length;
     body.sentBytes += length;
     this.#window -= length;
-    if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.#patience.regain();
+    if (pieces.length === 0 || length >= limits.windowUpdateBytesMin) this.#floodBudget.refill();
     return length;
   }
 
-  /** Everything has been written but the trailers. */
+  /** Ends the response after its last DATA frame, with trailers if it has any. */
   #finish({ streamId, end, ended, sent }: OutgoingBody): void {
     if (end) this.#writer.headers(streamId, end.bytes, true);
     if (sent !== undefined) this.#writer.whenSent(sent);

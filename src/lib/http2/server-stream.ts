@@ -1,37 +1,39 @@
-// One request over HTTP/2 and its answer, as those see it who answer. `Stream` is ours; others may stand in for it.
+// One HTTP/2 request and its response, as a handler sees it. `Stream` implements it for Cairn's own HTTP/2 server.
 
 import type { Socket } from 'node:net';
 import type { HeaderBlock } from './header-block.js';
 import type { ErrorCode } from './protocol.js';
 import type { RequestHeaders } from './request-headers.js';
 
-/** Called in this order. An exception resets the stream. */
+/** The methods are called in this order. An exception resets the stream. */
 export interface StreamListener {
-  /** Bytes of the request's body. Their sender may send as many again when `taken` has been called for them. */
+  /** Bytes of the request body. They count against the flow-control window until `taken` is called. */
   data(piece: Buffer): void;
   /** The request is complete. */
   end(): void;
-  /** Nothing more comes or goes. Without an `end` before it, the request was cut off. */
+  /** The stream is closed. If `end` was not called before, the request was interrupted. */
   closed(): void;
 }
 
 export interface ServerStream {
   readonly headers: RequestHeaders;
-  /** Stands for the connection, too. */
+  /** Also identifies the connection. */
   readonly socket: Socket;
   readonly isClosed: boolean;
-  /** The whole answer has been handed to the connection. */
+  /** The whole response has been handed to the connection. */
   readonly isAnswered: boolean;
-  /** To be called in the turn of the event loop in which the stream comes. */
+  /** Must be called in the event loop turn in which the stream arrives. */
   listen(listener: StreamListener): void;
-  /** So many bytes of the body need no room any more. */
+  /** Reports consumed bytes of the request body, which reopens the flow-control window. */
   taken(bytes: number): void;
-  /** Sends the head of the answer, or an interim one like `100 Continue`. With `isEnd`, the answer has nothing else. */
+  /** Sends the response headers, or an interim response like `100 Continue`. `isEnd` ends the response. */
   respond(head: HeaderBlock, isEnd?: boolean): void;
-  /** Sends a part of the body. `sent` is called when the bytes may change: they have left, or nobody wants them any more. */
+  /** Sends body bytes. `sent` is called when the buffer may be reused: it has been sent or discarded. */
   write(bytes: Uint8Array, sent?: () => void): void;
-  /** Ends the answer behind what was written. `sent` is called when all of it has left, unless the stream is closed before. */
+  /** Ends the response. `sent` is called when all of it has been sent, unless the stream closes first. */
   end(trailers: HeaderBlock | undefined, sent?: () => void): void;
-  /** Ends the stream at once. With `noError`, behind a complete answer, the peer only learns that the rest of its request is not wanted. */
+  /**
+   * Resets the stream immediately. After a complete response, `noError` only asks the peer to stop sending its request.
+   */
   reset(code: ErrorCode): void;
 }

@@ -1,7 +1,7 @@
-// The server's end of one HTTP/2 connection (RFC 9113), over any socket. Each request becomes a stream for `onStream`.
+// The server side of one HTTP/2 connection (RFC 9113), over any socket. Each request is passed to `onStream`.
 //
-// What goes wrong on one stream resets it and harms no other. A peer that breaks the rules of the connection, or asks too much of
-// our patience, is told so by GOAWAY, and the connection ends. `drain` lets everything that the peer has begun come to its end.
+// A stream error resets only that stream. A connection error, or an exhausted flood budget, ends the connection with
+// GOAWAY. `drain` shuts down gracefully: streams that the peer has opened may finish.
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -33,14 +33,14 @@ import { Stream, type StreamOwner } from './stream.js';
 
 export interface SessionDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
-  /** Grants the memory for wide windows. */
+  /** Grants the memory for enlarged stream windows. */
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
-  /** Time in which the peer must have sent its settings, the only thing that it must send. */
+  /** Timeout for the peer's initial SETTINGS frame. */
   readonly settingsMilliseconds: number;
   /** Shared by all sessions. */
   readonly openStreams: OpenStreams;
   readonly onStream: (stream: ServerStream) => void;
-  /** Gets unexpected exceptions. One from a stream's listener resets that stream; any other ends the connection. */
+  /** Receives unexpected exceptions. One from a stream's listener resets that stream; any other ends the connection. */
   readonly onException: (error: unknown) => void;
 }
 
@@ -59,27 +59,27 @@ export class Session {
   readonly #window = new ReceiveWindow(limits.sessionWindowBytes);
   readonly #headerFrames = new HeaderFrames();
   readonly #headerDecoder = new HeaderDecoder();
-  readonly #patience: FloodBudget;
+  readonly #floodBudget: FloodBudget;
   readonly #cancelSettingsTimeout: () => void;
   #cancelWatch = () => {};
   #hasSettings = false;
   #lastStreamId = 0;
   /**
-   * The latest streams that we have reset: frames for them may still be on their way. As many as the peer may have open are enough:
-   * before it opens another, it has read that an earlier one is over, and sends nothing more for that.
+   * Streams recently reset by the server, whose frames may still be in flight. Remembering the concurrent stream limit
+   * is enough: before the peer opens another stream, it has seen an earlier one close and stopped sending on it.
    */
   readonly #ownResets = new Set<number>();
-  /** Streams that the peer has reset, or has made us reset. */
-  #brokenCount = 0;
-  /** Where the frame of DATA that is coming in belongs; undefined for bytes that nobody wants. */
+  /** Streams that the peer has reset, or caused to be reset. */
+  #resetCount = 0;
+  /** The target of the current DATA frame; undefined if its payload is discarded. */
   #dataStream: Stream | undefined;
   #dataIsEnd = false;
   #isDraining = false;
   /** Further streams are refused. */
   #isClosing = false;
-  /** Nothing that still comes is read. */
+  /** Further input is ignored. */
   #isOver = false;
-  /** Whether bytes have moved in either direction since the last look. */
+  /** Whether any bytes were sent or received since the last idle check. */
   #hasMoved = true;
   #isProbed = false;
 
@@ -87,14 +87,14 @@ export class Session {
     this.#deps = deps;
     this.#socket = socket;
     this.#writer = new FrameWriter(socket);
-    this.#patience = new FloodBudget(deps.clock);
-    this.#sender = new Sender(this.#writer, this.#patience);
+    this.#floodBudget = new FloodBudget(deps.clock);
+    this.#sender = new Sender(this.#writer, this.#floodBudget);
     this.#owner = {
       ...{ socket, writer: this.#writer, sender: this.#sender, budget: deps.budget },
       reset: (stream, code) => {
         this.#writeReset(stream.id, code);
         this.#forget(stream);
-        if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countBroken(stream);
+        if (code === errorCodes.protocolError || code === errorCodes.flowControlError) this.#countReset(stream);
       },
       forget: (stream) => this.#forget(stream),
       onException: deps.onException,
@@ -121,11 +121,11 @@ export class Session {
     this.#sender.schedule();
   }
 
-  /** Has the peer open no more streams, and ends the connection after the last one. */
+  /** Starts a graceful shutdown: the peer must open no more streams, and the connection ends after the last one. */
   drain(): void {
     if (this.#isDraining || this.#isOver) return;
     this.#isDraining = true;
-    // Streams that the peer has opened by now may still be on their way. They are when it answers.
+    // New streams may still be in flight. They have all arrived once the peer acknowledges the PING.
     this.#writer.goAway(lastStreamIdMax, errorCodes.noError);
     this.#ping();
     this.#deps.clock.after(limits.goAwayMillisecondsMax, () => this.#refuseStreams());
@@ -145,8 +145,8 @@ export class Session {
   }
 
   /**
-   * Sends what is left to be sent, and ends the connection. Closing it while the peer still sends would destroy what is on its
-   * way there. So the peer is to close it, unless it is silent for so long.
+   * Flushes and half-closes the connection. A full close while the peer is still sending could discard data in flight
+   * to it, so the peer is left to close, unless it is silent for `silentMilliseconds`.
    */
   #end(silentMilliseconds: number = limits.lastWordsMillisecondsMax): void {
     this.#isOver = true;
@@ -188,8 +188,8 @@ export class Session {
   }
 
   /**
-   * Ends a connection that nobody uses, and one whose peer takes nothing, or does not even answer. Looks seldom: a peer is found
-   * silent after once to three times the time between two looks. Also resets the streams that have stalled.
+   * Periodic idle check. Closes a connection that is unused, or whose peer neither reads nor acknowledges a PING, and
+   * resets stalled streams. A silent peer is detected after one to three intervals.
    */
   #watch(): void {
     this.#cancelWatch = this.#deps.clock.after(limits.silentSessionMilliseconds, () => {
@@ -217,7 +217,7 @@ export class Session {
         error instanceof ConnectionError ? error : new ConnectionError(errorCodes.internalError, 'internal error'),
       );
     }
-    // Who takes no answers gets to ask nothing more.
+    // Backpressure: stop reading requests from a peer that does not read its responses.
     const isHeldUp = this.#writer.isFull && this.#writer.unsentBytes > limits.unsentSessionBytesMax;
     if (isHeldUp && !this.#isOver) this.#socket.pause();
   }
@@ -227,7 +227,7 @@ export class Session {
     this.#refuseInterruption(type, streamId);
     switch (type) {
       case frameTypes.data: {
-        // Only those with padding come this way.
+        // Only padded DATA frames get here.
         const bytes = withoutPadding(payload);
         this.#beginData(flags, streamId, payload.length);
         this.#dataStream?.taken(payload.length - bytes.length);
@@ -236,7 +236,7 @@ export class Session {
         return;
       }
       case frameTypes.headers:
-        if (streamId % 2 === 0) throw new ConnectionError(errorCodes.protocolError, 'no client opens such a stream');
+        if (streamId % 2 === 0) throw new ConnectionError(errorCodes.protocolError, 'client stream ids must be odd');
         this.#headers(this.#headerFrames.begin(flags, streamId, payload));
         return;
       case frameTypes.continuation:
@@ -249,50 +249,50 @@ export class Session {
         this.#widen(streamId, payload);
         return;
       case frameTypes.pushPromise:
-        throw new ConnectionError(errorCodes.protocolError, 'clients push nothing');
+        throw new ConnectionError(errorCodes.protocolError, 'PUSH_PROMISE from a client');
     }
-    this.#patience.spend();
+    this.#floodBudget.spend();
     switch (type) {
       case frameTypes.priority:
-        if (streamId === 0) throw new ConnectionError(errorCodes.protocolError, 'the connection has no priority');
-        if (payload.length !== 5) throw new ConnectionError(errorCodes.frameSizeError, 'a priority has 5 bytes');
+        if (streamId === 0) throw new ConnectionError(errorCodes.protocolError, 'PRIORITY on stream 0');
+        if (payload.length !== 5) throw new ConnectionError(errorCodes.frameSizeError, 'PRIORITY must be 5 bytes');
         refuseSelfDependence(streamId, payload);
         return;
       case frameTypes.settings:
-        refuseStream(streamId, 'settings');
+        refuseStream(streamId, 'SETTINGS');
         this.#settings(flags, payload);
         return;
       case frameTypes.ping:
-        refuseStream(streamId, 'a ping');
-        if (payload.length !== 8) throw new ConnectionError(errorCodes.frameSizeError, 'a ping has 8 bytes');
-        if ((flags & frameFlags.ack) === 0) this.#answer(frameTypes.ping, payload);
+        refuseStream(streamId, 'PING');
+        if (payload.length !== 8) throw new ConnectionError(errorCodes.frameSizeError, 'PING must be 8 bytes');
+        if ((flags & frameFlags.ack) === 0) this.#acknowledge(frameTypes.ping, payload);
         else if (this.#isDraining) this.#refuseStreams();
         return;
       case frameTypes.goAway:
-        refuseStream(streamId, 'a farewell');
+        refuseStream(streamId, 'GOAWAY');
         return;
     }
-    // Frames of other types are extensions that we do not know.
+    // Unknown frame types are extensions, and are ignored.
   }
 
   #refuseInterruption(type: number, streamId: number): void {
     const { openStreamId } = this.#headerFrames;
     if (openStreamId !== undefined && (type !== frameTypes.continuation || streamId !== openStreamId)) {
-      throw new ConnectionError(errorCodes.protocolError, 'headers were interrupted');
+      throw new ConnectionError(errorCodes.protocolError, 'expected a CONTINUATION frame');
     }
     if (!this.#hasSettings && type !== frameTypes.settings) {
-      throw new ConnectionError(errorCodes.protocolError, 'settings come first');
+      throw new ConnectionError(errorCodes.protocolError, 'the first frame must be SETTINGS');
     }
   }
 
-  #answer(type: number, payload: Uint8Array): void {
+  #acknowledge(type: number, payload: Uint8Array): void {
     this.#writer.frame(type, frameFlags.ack, 0, payload);
     this.#sender.schedule();
   }
 
   #settings(flags: number, payload: Buffer): void {
     if ((flags & frameFlags.ack) !== 0) {
-      if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'an acknowledgement says nothing');
+      if (payload.length > 0) throw new ConnectionError(errorCodes.frameSizeError, 'a SETTINGS ack must be empty');
       return;
     }
     const { initialWindow, frameBytesMax, tableBytes } = decodeSettings(payload);
@@ -305,15 +305,15 @@ export class Session {
     }
     this.#hasSettings = true;
     this.#cancelSettingsTimeout();
-    this.#answer(frameTypes.settings, noBytes);
+    this.#acknowledge(frameTypes.settings, noBytes);
   }
 
   #widen(streamId: number, payload: Buffer): void {
-    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'a window update has 4 bytes');
+    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'WINDOW_UPDATE must be 4 bytes');
     const bytes = readUint32(payload, 0) & 0x7fffffff;
-    if (bytes < limits.windowUpdateBytesMin) this.#patience.spend();
+    if (bytes < limits.windowUpdateBytesMin) this.#floodBudget.spend();
     if (streamId === 0) {
-      if (bytes === 0) throw new ConnectionError(errorCodes.protocolError, 'a window is widened by nothing');
+      if (bytes === 0) throw new ConnectionError(errorCodes.protocolError, 'WINDOW_UPDATE of 0');
       this.#sender.widen(bytes);
       return;
     }
@@ -324,34 +324,34 @@ export class Session {
   }
 
   #receiveReset(streamId: number, payload: Buffer): void {
-    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'a reset has 4 bytes');
+    if (payload.length !== 4) throw new ConnectionError(errorCodes.frameSizeError, 'RST_STREAM must be 4 bytes');
     this.#refuseIdle(streamId);
-    this.#patience.spend();
+    this.#floodBudget.spend();
     const stream = this.#streams.get(streamId);
     if (stream === undefined) return;
     this.#forget(stream);
-    this.#countBroken(stream);
+    this.#countReset(stream);
   }
 
   /**
-   * What was begun for such a stream may still be under way, and counts no more. So after many of them the peer has to open
-   * another connection; other streams of this one do not suffer. For an upload that was answered early, nothing is under way.
+   * Defends against rapid reset: a reset stream no longer counts as open, but its handler may still be working. After
+   * many resets the connection is drained, which harms no other stream. Streams with a complete response do not count.
    */
-  #countBroken({ isAnswered }: Stream): void {
-    if (!isAnswered && ++this.#brokenCount === limits.streamResetsCountMax) this.drain();
+  #countReset({ isAnswered }: Stream): void {
+    if (!isAnswered && ++this.#resetCount === limits.streamResetsCountMax) this.drain();
   }
 
-  /** May be called again. */
+  /** Idempotent. */
   #forget(stream: Stream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.#close(stream);
-    // The peer may still have to receive a whole answer.
+    // The peer may still be receiving a whole response, so wait longer.
     if (this.#isClosing && this.#streams.size === 0 && !this.#isOver) this.#end(limits.lingerSilentMilliseconds);
   }
 
   #refuseIdle(streamId: number): void {
     if (streamId === 0 || streamId > this.#lastStreamId || streamId % 2 === 0) {
-      throw new ConnectionError(errorCodes.protocolError, `there is no stream ${streamId}`);
+      throw new ConnectionError(errorCodes.protocolError, `stream ${streamId} is not open`);
     }
   }
 
@@ -359,15 +359,16 @@ export class Session {
     if (this.#isOver) return;
     this.#refuseInterruption(frameTypes.data, streamId);
     this.#refuseIdle(streamId);
-    if (!this.#window.receive(length)) throw new ConnectionError(errorCodes.flowControlError, 'too many bytes came');
-    // What streams hold is bounded by their own windows.
+    if (!this.#window.receive(length))
+      throw new ConnectionError(errorCodes.flowControlError, 'connection window exceeded');
+    // Replenish the connection window immediately. Stream windows bound what is buffered.
     const more = this.#window.take(length);
     if (more > 0) {
       this.#writer.windowUpdate(0, more);
       this.#sender.schedule();
     }
     this.#dataIsEnd = (flags & frameFlags.endStream) !== 0;
-    if (length === 0 && !this.#dataIsEnd) this.#patience.spend();
+    if (length === 0 && !this.#dataIsEnd) this.#floodBudget.spend();
     const stream = this.#openStream(streamId);
     this.#dataStream = stream?.admits(length) ? stream : undefined;
   }
@@ -378,7 +379,7 @@ export class Session {
     if (this.#dataIsEnd) stream?.receiveEnd();
   }
 
-  /** The stream, if it still takes something from the peer. Undefined for one that we have reset. */
+  /** Returns the stream if the peer may still send on it, or undefined if the server has reset it. */
   #openStream(streamId: number): Stream | undefined {
     const stream = this.#streams.get(streamId);
     if (stream !== undefined && !stream.hasEnded) return stream;
@@ -392,7 +393,7 @@ export class Session {
     const headers = this.#headerDecoder.decode(bytes);
     if (streamId <= this.#lastStreamId) {
       const stream = this.#openStream(streamId);
-      // Nobody here is interested in trailers of requests.
+      // Request trailers are validated, then ignored.
       if (isEnd && headers !== undefined && areTrailers(headers)) stream?.receiveEnd();
       else stream?.reset(errorCodes.protocolError);
       return;
@@ -400,7 +401,7 @@ export class Session {
     this.#lastStreamId = streamId;
     const request = headers === undefined ? {} : requestHeaders(headers);
     if (request === undefined || this.#isClosing || !this.#deps.openStreams.open(this.#streams.size)) {
-      this.#patience.spend();
+      this.#floodBudget.spend();
       this.#writeReset(streamId, request === undefined ? errorCodes.protocolError : errorCodes.refusedStream);
       return;
     }
@@ -428,5 +429,5 @@ function refuse(stream: Stream, head: HeaderBlock): void {
 }
 
 function refuseStream(streamId: number, what: string): void {
-  if (streamId !== 0) throw new ConnectionError(errorCodes.protocolError, `${what} came on a stream`);
+  if (streamId !== 0) throw new ConnectionError(errorCodes.protocolError, `${what} must be sent on stream 0`);
 }

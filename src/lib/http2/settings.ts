@@ -1,4 +1,4 @@
-// What both sides tell each other about themselves (RFC 9113, section 6.5).
+// SETTINGS frames (RFC 9113, section 6.5).
 
 import { limits } from '../../base/limits.js';
 import {
@@ -13,7 +13,7 @@ import {
 
 const settingBytes = 6;
 
-/** Ours. All others have their default values. */
+/** The server's settings. All others keep their defaults. */
 export const ownSettings = encode([
   [settingNames.maxConcurrentStreams, limits.streamsPerSessionCountMax],
   [settingNames.initialWindowSize, limits.streamWindowBytes],
@@ -29,7 +29,7 @@ function encode(settings: readonly (readonly [name: number, value: number])[]): 
   return payload;
 }
 
-/** What a client has set, as far as a server is interested. */
+/** The client's settings that affect a server. */
 export interface PeerSettings {
   readonly initialWindow?: number;
   readonly frameBytesMax?: number;
@@ -37,7 +37,8 @@ export interface PeerSettings {
 }
 
 export function decodeSettings(payload: Buffer): PeerSettings {
-  if (payload.length % settingBytes !== 0) throw new ConnectionError(errorCodes.frameSizeError, 'a setting is cut off');
+  if (payload.length % settingBytes !== 0)
+    throw new ConnectionError(errorCodes.frameSizeError, 'truncated SETTINGS frame');
   const settings: { -readonly [Name in keyof PeerSettings]: PeerSettings[Name] } = {};
   for (let at = 0; at < payload.length; at += settingBytes) {
     const value = readUint32(payload, at + 2);

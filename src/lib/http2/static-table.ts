@@ -1,4 +1,4 @@
-// The headers that both sides of HPACK know from the beginning (RFC 7541, appendix A). Their numbers begin with 1.
+// The HPACK static table (RFC 7541, appendix A). Its indices start at 1.
 
 export const staticTable: readonly (readonly [name: string, value: string])[] = `
 :authority

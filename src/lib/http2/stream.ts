@@ -1,5 +1,5 @@
-// A stream of a session. Its window begins small, and widens once the stream has brought so much that it is worth it, if the
-// budget grants the memory.
+// One stream of a session. Its receive window starts small, and grows once the stream has carried enough data, if the
+// memory budget allows.
 
 import type { Socket } from 'node:net';
 import type { ByteBudget } from '../../base/async/byte-budget.js';
@@ -12,39 +12,39 @@ import type { RequestHeaders } from './request-headers.js';
 import { OutgoingBody, type Sender } from './sender.js';
 import type { ServerStream, StreamListener } from './server-stream.js';
 
-/** What a stream needs of its session. */
+/** The session, as its streams see it. */
 export interface StreamOwner {
   readonly socket: Socket;
   readonly writer: FrameWriter;
   readonly sender: Sender;
   readonly budget: Pick<ByteBudget, 'take' | 'give'>;
-  /** Tells the peer that the stream is over, and forgets it. */
+  /** Sends RST_STREAM and removes the stream. */
   reset(stream: Stream, code: ErrorCode): void;
-  /** Forgets a stream that has ended on both sides. */
+  /** Removes a stream that both sides have ended. */
   forget(stream: Stream): void;
   onException(error: unknown): void;
 }
 
 const extraWindowBytes = limits.wideStreamWindowBytes - limits.streamWindowBytes;
 
-/** Of a stream that nobody listens to, only the window matters. */
-const nobody: StreamListener = { data: () => {}, end: () => {}, closed: () => {} };
+/** The default listener, which ignores all events. */
+const noListener: StreamListener = { data: () => {}, end: () => {}, closed: () => {} };
 
 export class Stream implements ServerStream {
   isClosed = false;
   isAnswered = false;
-  /** The whole request has come. */
+  /** The whole request has been received. */
   hasEnded = false;
   readonly #owner: StreamOwner;
   readonly #body: OutgoingBody;
   readonly #window = new ReceiveWindow(limits.streamWindowBytes);
   #isWide = false;
   #takenBytes = 0;
-  /** How many bytes are still to come, where the request says so. */
+  /** Remaining bytes according to `content-length`, if the request has one. */
   #announcedBytes: number | undefined;
-  #listener = nobody;
+  #listener = noListener;
   #receivedBytes = 0;
-  /** The bytes that had moved at the last check, if the stream was waiting for the peer then. */
+  /** Bytes transferred as of the last check, if the stream was waiting for the peer then. */
   #waitingAtBytes: number | undefined;
 
   constructor(
@@ -111,14 +111,14 @@ export class Stream implements ServerStream {
     if (!this.isClosed) this.#owner.reset(this, code);
   }
 
-  /** The peer takes so many more bytes, or fewer. `flowControlError` for the stream when that is too much. */
+  /** Adjusts the send window, up or down. Resets the stream with FLOW_CONTROL_ERROR on overflow. */
   widenPeer(bytes: number): void {
     this.#body.window += bytes;
     if (this.#body.window > windowBytesMax) this.reset(errorCodes.flowControlError);
     else this.#owner.sender.proceed(this.#body);
   }
 
-  /** Counts the payload of a frame. Returns whether it is wanted. */
+  /** Charges a DATA frame to the receive window. If it does not fit, resets the stream and returns false. */
   admits(frameBytes: number): boolean {
     const isAllowed = this.#window.receive(frameBytes);
     if (!isAllowed) this.reset(errorCodes.flowControlError);
@@ -130,7 +130,7 @@ export class Stream implements ServerStream {
     this.#receivedBytes += piece.length;
     if (this.#announcedBytes !== undefined) this.#announcedBytes -= piece.length;
     if (this.#announcedBytes !== undefined && !(this.#announcedBytes >= 0)) this.reset(errorCodes.protocolError);
-    else this.#tell('data', piece);
+    else this.#notify('data', piece);
   }
 
   receiveEnd(): void {
@@ -140,13 +140,13 @@ export class Stream implements ServerStream {
       return;
     }
     this.hasEnded = true;
-    this.#tell('end');
+    this.#notify('end');
     if (this.isAnswered) this.#owner.forget(this);
   }
 
   /**
-   * Resets the stream if it has waited for the peer since the last call and no byte has moved. The stream waits while the peer does not
-   * take the response, or does not end a request whose response is complete.
+   * Resets the stream if it has been waiting for the peer since the last call without progress. A stream waits while
+   * the peer does not read the response, or does not end a request whose response is complete.
    */
   resetIfStalled(): void {
     const movedBytes = this.#receivedBytes + this.#body.sentBytes;
@@ -156,15 +156,15 @@ export class Stream implements ServerStream {
     this.#waitingAtBytes = isWaiting ? movedBytes : undefined;
   }
 
-  /** To be called once, by the owner. */
+  /** Called once, by the session. */
   close(): void {
     this.isClosed = true;
     if (this.#isWide) this.#owner.budget.give(extraWindowBytes);
     this.#owner.sender.drop(this.#body);
-    this.#tell('closed');
+    this.#notify('closed');
   }
 
-  #tell(event: keyof StreamListener, piece?: Buffer): void {
+  #notify(event: keyof StreamListener, piece?: Buffer): void {
     try {
       this.#listener[event](piece!);
     } catch (error) {

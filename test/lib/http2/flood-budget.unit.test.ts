@@ -7,10 +7,10 @@ import { ManualClock } from '../../support/manual-clock.js';
 describe('Patience', () => {
   it('is used up by many frames at once, and comes back with time', () => {
     const clock = new ManualClock();
-    const patience = new FloodBudget(clock);
+    const floodBudget = new FloodBudget(clock);
     const calm = expect.objectContaining({ code: errorCodes.enhanceYourCalm });
     const spend = (frames: number) => {
-      for (let i = 0; i < frames; i++) patience.spend();
+      for (let i = 0; i < frames; i++) floodBudget.spend();
     };
     spend(limits.floodTokensCountMax);
     expect(() => spend(1)).toThrow(calm);

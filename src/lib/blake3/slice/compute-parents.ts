@@ -1,5 +1,5 @@
-// Computes all parents of a blob's tree, in the order of `SliceWalk`; Bao calls them the outboard. It reads the blob once, from
-// start to end, and holds at most `readBytesMax` of it.
+// Computes all parent nodes of a blob's hash tree (Bao's outboard), in `SliceWalk` order. Reads the blob once,
+// sequentially, buffering at most `readBytesMax`.
 
 import { type Digest, formatHash, hashesEqual, hashLength } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -12,16 +12,16 @@ export interface ParentsJob {
   readonly digest: Digest;
   /** Reads from the blob. The memory may be reused for the next read. */
   read(range: ByteRange): Promise<Uint8Array>;
-  /** Stores consecutive parents, the first of which is number `index`. The memory is reused afterwards. */
+  /** Stores consecutive parents, starting at number `index`. The buffer is reused afterwards. */
   write(parents: Uint8Array, index: number): Promise<void>;
 }
 
-/** The length of all parents of a blob together. */
+/** The size of a blob's outboard. */
 export function allParentsBytes(size: number, bytesOfGroup = groupBytes): number {
   return parentBytes * Math.max(0, Math.ceil(size / bytesOfGroup) - 1);
 }
 
-/** `corrupt` when the blob's bytes do not match its digest. */
+/** Throws `corrupt` if the blob does not match its digest. */
 export async function computeParents(hasher: SubtreeHasher, job: ParentsJob, bytesOfGroup = groupBytes): Promise<void> {
   const { digest } = job;
   const parentsOfRun = new Uint8Array(allParentsBytes(limits.readBytesMax, bytesOfGroup));
@@ -43,7 +43,7 @@ export async function computeParents(hasher: SubtreeHasher, job: ParentsJob, byt
     return hasher.hashParent(pair, isRoot);
   }
 
-  /** Writes the parents of these bytes to `parentsOfRun`, from offset `at` on. */
+  /** Hashes an in-memory subtree, and writes its parents to `parentsOfRun` at offset `at`. */
   function hashOfRun(bytes: Uint8Array, start: number, isRoot: boolean, at: number): Uint8Array {
     if (bytes.length <= bytesOfGroup) return hasher.hash(bytes, start, isRoot);
     const middle = leftBytes(bytes.length, bytesOfGroup);
@@ -56,5 +56,5 @@ export async function computeParents(hasher: SubtreeHasher, job: ParentsJob, byt
 
   const hash = await hashOf({ start: 0, end: digest.size }, 0);
   if (hashesEqual(hash, digest.hash)) return;
-  throw new CairnError('corrupt', `the stored bytes of ${formatHash(digest.hash)} have another digest`);
+  throw new CairnError('corrupt', `the stored bytes of ${formatHash(digest.hash)} do not match its digest`);
 }

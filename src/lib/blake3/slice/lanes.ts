@@ -1,5 +1,5 @@
-// BLAKE3's compression function (section 2.2 of its paper) as a WebAssembly module that works on four inputs at once: each
-// vector holds the same word of all four. The module's code is generated here, since its seven rounds are unrolled.
+// BLAKE3's compression function (section 2.2 of the paper) as a WebAssembly SIMD module with four lanes: each vector
+// holds the same word of four inputs. The code is generated here, with all seven rounds unrolled.
 
 import { instantiate, unsignedLeb, type WasmInstance } from '../../../base/wasm-module.js';
 
@@ -28,7 +28,7 @@ export function loadLanes(): Promise<Lanes> {
 
 const initialWords = [0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19];
 const roundCount = 7;
-/** Each round takes the message's words in this order of the previous round's. */
+/** The message word permutation applied between rounds. */
 const permutation = [2, 6, 3, 10, 7, 0, 4, 13, 1, 11, 12, 5, 9, 14, 15, 8];
 
 type Four = readonly [number, number, number, number];
@@ -50,11 +50,11 @@ const [input, stride, blockCount, lastBytes, counter, step] = [0, 1, 2, 3, 4, 5]
 const [firstFlags, lastFlags, output, isLast] = [6, 7, 8, 9];
 const state = (word: number) => 10 + word;
 const message = (word: number) => 26 + word;
-/** Byte orders for `moveBytes` that rotate every word to the right by so many bits. */
+/** Byte shuffles for `moveBytes` that rotate each word right by 8 or 16 bits. */
 const rotated = { 8: 42, 16: 43 };
 const vectorCount = 34;
 
-/** Instructions in order; the nesting means nothing. */
+/** A sequence of instructions. Nesting is only for readability. */
 type Code = number | readonly Code[];
 
 function flat(code: Code): number[] {
@@ -96,7 +96,7 @@ function code(): Code {
     [i32(0), set(firstFlags)],
     [get(input), i32(64), add, set(input)],
     [get(blockCount), i32(1), subtract, set(blockCount)],
-    [get(blockCount), 0x0d, 0x00, 0x0b], // once more unless none is left; end of loop
+    [get(blockCount), 0x0d, 0x00, 0x0b], // repeat while blocks remain; end of loop
     storeHalf(0),
     storeHalf(4),
     0x0b,

@@ -1,5 +1,5 @@
-// Reads a slice in pieces of any length, and returns the bytes of each group as soon as the group is proven. It holds at most one
-// incomplete group. docs/FORMATS.md describes slices.
+// Verified streaming: decodes a Bao-style slice from pieces of any length, and returns each chunk group as soon as it
+// is verified. Buffers at most one incomplete group. docs/reference/formats.md describes slices.
 
 import { type BlobHash, formatHash, toDigest } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -19,10 +19,10 @@ export class SliceDecoder {
   readonly #hash: BlobHash;
   readonly #wanted: WantedRange;
   readonly #bytesOfGroup: number;
-  /** Undefined until the head is read. */
+  /** Undefined until the header has been read. */
   #walk: SliceWalk | undefined;
   #size: number | undefined;
-  /** Memory for the beginning of an incomplete node. Short slices often come in one piece, and need none. */
+  /** Buffer for an incomplete node. Allocated lazily, since short slices often arrive in one piece. */
   #held: Uint8Array | undefined;
   #heldBytes = 0;
 
@@ -33,14 +33,16 @@ export class SliceDecoder {
     this.#bytesOfGroup = bytesOfGroup;
   }
 
-  /** The blob's size as the slice claims it. Proven once `end` has returned, if the wanted range reaches the end or lies behind it. */
+  /**
+   * The blob size that the slice claims. Verified once `end` returns, if the range reaches or exceeds the blob's end.
+   */
   get claimedSize(): number | undefined {
     return this.#size;
   }
 
   /**
-   * Yields what the piece completes. Fails with `corrupt` at the first wrong node, after yielding everything before it. The piece
-   * is overwritten: parents lie between its groups, which are moved together and handed out in its memory.
+   * Yields the verified bytes that this piece completes. Throws `corrupt` at the first bad node, after yielding all
+   * bytes before it. Overwrites the piece: its groups are compacted in place, over the parents between them.
    */
   *push(piece: Uint8Array): Generator<Uint8Array> {
     let at = 0;
@@ -76,15 +78,15 @@ export class SliceDecoder {
     if (failure !== undefined) throw failure;
   }
 
-  /** To be called after the last piece. `corrupt` when the slice is incomplete. */
+  /** Call after the last piece. Throws `corrupt` if the slice is incomplete. */
   end(): void {
-    if (this.#walk === undefined || this.#walk.next !== undefined) throw this.#damage('ends too early');
+    if (this.#walk === undefined || this.#walk.next !== undefined) throw this.#damage('is truncated');
   }
 
   #nodeBytes(): number {
     if (this.#walk === undefined) return sliceHeadBytes;
     const { next } = this.#walk;
-    if (next === undefined) throw this.#damage('goes on behind its end');
+    if (next === undefined) throw this.#damage('has trailing bytes');
     return this.#walk.isGroup(next) ? next.end - next.start : parentBytes;
   }
 
@@ -94,13 +96,13 @@ export class SliceDecoder {
     this.#heldBytes += bytes.length;
   }
 
-  /** Checks the next node; the result is its part of the wanted range. */
+  /** Verifies the next node, and returns its bytes that are within the wanted range. */
   #take(node: Uint8Array): Uint8Array {
     const walk = this.#walk;
     if (walk === undefined) this.#begin(node);
     else if (walk.isGroup(walk.next!)) {
       const { start } = walk.next!;
-      walk.takePartition(node);
+      walk.takeGroup(node);
       const { start: from, end = Number.POSITIVE_INFINITY } = this.#wanted;
       return node.subarray(Math.max(0, from - start), Math.max(0, end - start));
     } else walk.takeParent(node);
@@ -114,8 +116,8 @@ export class SliceDecoder {
     const { start, end = digest.size } = this.#wanted;
     this.#walk = new SliceWalk(this.#hasher, digest, { start, end }, this.#bytesOfGroup);
     this.#size = digest.size;
-    // The empty blob's only group has no bytes that could arrive.
-    if (digest.size === 0) this.#walk.takePartition(noBytes);
+    // The empty blob's only group is empty, so no input would ever complete it.
+    if (digest.size === 0) this.#walk.takeGroup(noBytes);
   }
 
   #damage(what: string): CairnError {

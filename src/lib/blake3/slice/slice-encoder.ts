@@ -1,5 +1,5 @@
-// Makes a slice from a blob's bytes, which arrive in order, and its parents, which it inserts between them. Each parent is checked
-// before it is used.
+// Encodes a Bao-style slice by interleaving a blob's bytes with the parent nodes of its hash tree. Each parent is
+// verified before it is sent.
 
 import type { Digest } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
@@ -9,13 +9,13 @@ import { parentBytes, type SubtreeHasher } from './subtree-hasher.js';
 
 /** The parents of a blob's tree, in the order of `SliceWalk`. */
 export interface Parents {
-  /** Called with growing indices. */
+  /** Called with increasing indices. */
   read(index: number): Uint8Array | Promise<Uint8Array>;
-  /** Called when `read` failed or returned a wrong one: computes them all again, and returns this one. */
+  /** Called if `read` failed or returned a bad parent. Recomputes all parents and returns this one. */
   renew(index: number): Promise<Uint8Array>;
 }
 
-/** More parents than there are between the root of any blob and a group. */
+/** Upper bound on the depth of any blob's tree. */
 const depthMax = 64;
 
 export class SliceEncoder {
@@ -37,10 +37,7 @@ export class SliceEncoder {
     return this.#walk.covered;
   }
 
-  /**
-   * Takes the next whole groups and returns the next part of the slice, in the memory that `memoryFor` returns for so many bytes.
-   * `corrupt` when a parent is wrong.
-   */
+  /** Encodes the next whole groups into a buffer from `memoryFor`. Throws `corrupt` if a parent is bad. */
   async encode(
     bytes: Uint8Array,
     memoryFor = (length: number): Uint8Array => new Uint8Array(length),

@@ -1,7 +1,7 @@
-// The order of a slice's nodes, and the check of each. A slice has the nodes of a blob's tree that a range touches: each parent
-// before its left side, and the left side before the right side. The leaves are groups of 16 chunks. Every node is checked against
-// the hash in its parent, and the root against the blob's hash. Checked bytes are right even if the claimed size is wrong; the size
-// itself is proven by the last group alone. That is why a range that begins behind the end gets the last group.
+// The order and verification of a slice's nodes. A slice contains the nodes of a blob's hash tree that overlap a range,
+// in pre-order. Leaves are groups of 16 BLAKE3 chunks. Each node is verified against its parent, and the root against
+// the blob's hash. Verified bytes are correct even if the claimed size is not. Only the last group proves the size, so
+// a range that starts past the end gets the last group.
 
 import { type Digest, formatHash, hashesEqual, hashLength } from '../../../base/digest.js';
 import { CairnError } from '../../../base/errors.js';
@@ -11,11 +11,11 @@ import { parentBytes, type SubtreeHasher, subtreeBytesMax } from './subtree-hash
 /** The length of a leaf; the blob's last one may be shorter. */
 export const groupBytes = subtreeBytesMax;
 
-/** The blob's size, before the first node. */
+/** The slice header: the blob's size. */
 export const sliceHeadBytes = 8;
 
 export interface SliceNode extends ByteRange {
-  /** A parent's position among all parents of the blob, in the order of a slice. */
+  /** A parent's pre-order index among all parents of the blob. */
   readonly index: number;
   readonly hash: Uint8Array;
 }
@@ -45,7 +45,7 @@ export class SliceWalk {
     return end - start <= this.#groupBytes;
   }
 
-  /** The bytes of all groups in the slice. */
+  /** The byte range of all groups in the slice. */
   get covered(): ByteRange {
     const { start, end } = this.#wanted;
     return {
@@ -54,7 +54,7 @@ export class SliceWalk {
     };
   }
 
-  /** Passes the next node, a parent. `corrupt` when its hash is wrong; another one may then be tried. */
+  /** Verifies and consumes the next node, a parent. Throws `corrupt` on a mismatch; the caller may then retry. */
   takeParent(pair: Uint8Array): void {
     const node = this.next!;
     if (!hashesEqual(this.#hasher.hashParent(pair, this.#isRoot(node)), node.hash)) {
@@ -67,14 +67,14 @@ export class SliceWalk {
     this.#add({ start: node.start, end: middle }, node.index + 1, pair.subarray(0, hashLength));
   }
 
-  /** Passes the next node, a group. `corrupt` when its hash is wrong. */
-  takePartition(bytes: Uint8Array): void {
+  /** Verifies and consumes the next node, a group. Throws `corrupt` on a mismatch. */
+  takeGroup(bytes: Uint8Array): void {
     const node = this.passGroup();
     if (hashesEqual(this.#hasher.hash(bytes, node.start, this.#isRoot(node)), node.hash)) return;
     throw this.#damage('the bytes', node);
   }
 
-  /** Passes the next node, a group whose bytes need no check. */
+  /** Consumes the next node, a group, without verifying it. */
   passGroup(): SliceNode {
     return this.#nodes.pop()!;
   }
@@ -90,20 +90,17 @@ export class SliceWalk {
   }
 
   #damage(what: string, { start, end }: ByteRange): CairnError {
-    return new CairnError(
-      'corrupt',
-      `${what} from ${start} to ${end} are not those of ${formatHash(this.#digest.hash)}`,
-    );
+    return new CairnError('corrupt', `${what} from ${start} to ${end} do not match ${formatHash(this.#digest.hash)}`);
   }
 }
 
-/** The length of a parent's left side: the largest power of two of groups that leaves something for the right side. */
+/** The size of a left subtree: the largest power-of-two number of groups that leaves the right subtree non-empty. */
 export function leftBytes(length: number, bytesOfGroup = groupBytes): number {
   const groupCount = Math.ceil(length / bytesOfGroup);
   return bytesOfGroup * 2 ** (31 - Math.clz32(groupCount - 1));
 }
 
-/** The range as slices have it: it begins inside the blob and has at least one byte. */
+/** Normalizes a range for a slice, so that it starts inside the blob and has at least one byte. */
 function provenRange(size: number, { start, end }: ByteRange): ByteRange {
   const first = Math.max(0, Math.min(start, size - 1));
   return { start: first, end: Math.max(first + 1, end) };

@@ -1,5 +1,5 @@
-// Hashes of single nodes of BLAKE3's tree (sections 2.4 and 2.5 of its paper). The packages that hash whole blobs do not reveal
-// them. All calls are synchronous and share the memory of one WebAssembly instance.
+// Hashes individual nodes of BLAKE3's tree (sections 2.4 and 2.5 of the paper), which the BLAKE3 packages do not
+// expose. All calls are synchronous and share the memory of one WebAssembly instance.
 
 import { hashLength } from '../../../base/digest.js';
 import { assert } from '../../../base/errors.js';
@@ -27,15 +27,15 @@ export class SubtreeHasher {
 
   static #loading: Promise<SubtreeHasher> | undefined;
 
-  /** The same hasher for all callers: it keeps no state between calls. */
+  /** Returns the shared instance, which keeps no state between calls. */
   static load(): Promise<SubtreeHasher> {
     SubtreeHasher.#loading ??= loadLanes().then((lanes) => new SubtreeHasher(lanes));
     return SubtreeHasher.#loading;
   }
 
   /**
-   * The hash of the subtree above these bytes, at most `subtreeBytesMax`, which begin at offset `start` of their blob. `isRoot` if
-   * they are the whole blob.
+   * Hashes the subtree of these bytes (at most `subtreeBytesMax`), which start at offset `start` in their blob. Set
+   * `isRoot` if they are the whole blob.
    */
   hash(bytes: Uint8Array, start: number, isRoot: boolean): Uint8Array {
     assert(bytes.length <= subtreeBytesMax && start % chunkBytes === 0, 'a subtree that fits');
@@ -47,7 +47,7 @@ export class SubtreeHasher {
     const lastFlags = flags.chunkEnd | (isRoot && count === 1 ? flags.root : 0);
     const compress = this.#compress;
     const counter = start / chunkBytes;
-    // Where fewer than four chunks are left, the other lanes hash leftover memory, and their results are ignored.
+    // With fewer than four chunks left, the unused lanes hash stale memory, and their results are ignored.
     for (let chunk = 0; chunk < wholeCount; chunk += laneCount) {
       const [from, to] = [at.bytes + chunk * chunkBytes, at.hashes + chunk * hashLength];
       compress(
@@ -73,14 +73,13 @@ export class SubtreeHasher {
     return this.#join(count, isRoot);
   }
 
-  /** The hash of a parent. */
   hashParent(pair: Uint8Array, isRoot: boolean): Uint8Array {
     assert(pair.length === parentBytes, 'two hashes');
     this.#memory.set(pair, at.hashes);
     return this.#join(2, isRoot);
   }
 
-  /** Joins the hashes at `at.hashes` in pairs, level by level, until one is left. An odd one moves up a level as it is. */
+  /** Merges the hashes at `at.hashes` pairwise, level by level, into one. An odd hash moves up unchanged. */
   #join(leafCount: number, isRoot: boolean): Uint8Array {
     let [below, above] = [at.hashes, at.hashesAbove];
     let count = leafCount;
@@ -102,5 +101,5 @@ export class SubtreeHasher {
   }
 }
 
-/** The most that `hash` takes. */
+/** The largest input of `hash`. */
 export const subtreeBytesMax = 16 * chunkBytes;
