@@ -1,9 +1,9 @@
-// All rows of the metadata, page by page.
+// Iterates over all metadata rows, page by page.
 
 import { everyKey } from './keys.js';
 import type { KeyValue, KvStore } from './kv.js';
 
-/** In order of their keys, all as they were at one moment: at the revision, or when the first of them was read. */
+/** Yields in key order from one consistent revision: `atRevision`, or the current one at the first read. */
 export async function* allRows(kv: Pick<KvStore, 'range'>, atRevision?: number): AsyncGenerator<KeyValue, undefined> {
   let after: Uint8Array | undefined;
   let revision = atRevision;

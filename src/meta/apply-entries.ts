@@ -1,7 +1,6 @@
-// Applies entries to the rows, in order. What they change, and the index of the last of them, go to the
-// disk in the same synced batch; usually all entries of one call make one batch. A transaction that
-// reads or deletes a range in which the batch has changed something first makes the batch durable, so
-// ranges are read from the rows alone. Where batches are cut makes no difference to any answer.
+// Applies log entries to the rows, in order. Their changes and the last applied index go to disk in one synced batch,
+// usually one per call. Ranges are read only from the database, so a transaction that reads or deletes a range with
+// unflushed changes flushes first. Batch boundaries never affect results.
 
 import { assert, CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -28,21 +27,21 @@ export type KvCommand =
 export interface KvEntry {
   /** Greater than that of every entry before. */
   readonly index: number;
-  /** Undefined for an entry that means nothing to the metadata, but moves the index. */
+  /** Undefined for an entry that only advances the index. */
   readonly command: KvCommand | undefined;
 }
 
-/** The answer to a command. An error is the same on every node, and means that the command has changed nothing. */
+/** The result of a command. An error is the same on every node, and means that the command changed nothing. */
 export type KvOutcome = TxnResult | CairnError | undefined;
 
-/** Makes these rows durable, together with the state that they lead to. */
+/** Makes the rows durable, atomically with the resulting state. */
 export type CommitRows = (rows: readonly RowChange[], state: StateRow) => Promise<void>;
 
-/** A key after the entries so far. */
+/** The state of a key after the entries so far. */
 interface KnownKey {
   readonly key: Uint8Array;
   head: KeyHead | undefined;
-  /** Undefined also as long as nobody has needed it. */
+  /** Also undefined until it has been loaded. */
   value: Uint8Array | undefined;
 }
 
@@ -52,9 +51,9 @@ export class EntryApplier {
   readonly #db: RowReader;
   readonly #commit: CommitRows;
   #state: StateRow;
-  /** All keys that an entry names, and all that were changed, by `keyName`. */
+  /** All keys that the entries mention or have changed, by `keyName`. */
   readonly #keys = new Map<string, KnownKey>();
-  /** The same by the arrays that they came in: each is asked about several times, and to make its name costs more than the rest. */
+  /** The same keys by array identity. Each is looked up several times, and `keyName` costs more than the lookup. */
   readonly #keysAsGiven = new Map<Uint8Array, KnownKey>();
   #rows: RowChange[] = [];
   #changed: Uint8Array[] = [];
@@ -69,8 +68,8 @@ export class EntryApplier {
   }
 
   /**
-   * To be called once. `known` gets the outcomes as soon as they are certain, before the last of them is durable.
-   * Rejects if nothing became durable; after a later failure, returns the outcomes of the durable entries alone.
+   * Call once. `known` gets the outcomes as soon as they are certain, before they are all durable. Rejects if nothing
+   * became durable; after a later failure, returns only the outcomes of the durable entries.
    */
   async apply(entries: readonly KvEntry[], known: (outcomes: readonly KvOutcome[]) => void): Promise<KvOutcome[]> {
     try {
@@ -94,7 +93,7 @@ export class EntryApplier {
 
   #compact(revision: number): KvOutcome {
     if (revision > this.#state.revision) {
-      return new CairnError('out_of_range', `revision ${revision} is still to come`);
+      return new CairnError('out_of_range', `revision ${revision} is in the future`);
     }
     this.#state = { ...this.#state, compacted: Math.max(this.#state.compacted, revision) };
     return undefined;
@@ -118,7 +117,7 @@ export class EntryApplier {
       if (operation.kind !== 'delete') continue;
       const keys = await this.#readDoomed(operation.range);
       if (keys.length > limits.kvDeletedCountMax) {
-        return new CairnError('too_large', `a delete takes ${limits.kvDeletedCountMax} keys at most`);
+        return new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
       }
       doomed.set(operation.range, keys);
     }
@@ -130,8 +129,8 @@ export class EntryApplier {
   async #readRange(operation: Operation & { kind: 'range' }): Promise<Page> {
     const { range, after, keysOnly } = operation;
     if (range.end !== undefined) return readPage(this.#db, range, operation);
-    const isBehind = after !== undefined && compareKeys(after, range.start) >= 0;
-    const [single] = isBehind ? [] : this.#single(range);
+    const startsLater = after !== undefined && compareKeys(after, range.start) >= 0;
+    const [single] = startsLater ? [] : this.#single(range);
     if (single === undefined) return { items: [], more: false };
     const { key, head } = single;
     const value = keysOnly ? noBytes : (this.#known(key).value ?? (await readValues(this.#db, [single]))[0]!);
@@ -186,7 +185,7 @@ export class EntryApplier {
     this.#changed = [];
   }
 
-  /** Looks up the heads of all keys that the entries name, in one read. */
+  /** Prefetches the heads of all keys that the entries mention, in one read. */
   async #readHeads(entries: readonly KvEntry[]): Promise<void> {
     for (const { command } of entries) {
       if (command?.kind !== 'txn') continue;
@@ -232,7 +231,7 @@ function rowsOf({ key, put, before }: KvChange, revision: number, index: number)
   ];
 }
 
-/** Everything a transaction can ask for has been looked up before it is performed. */
+/** Everything that a transaction reads is prefetched before it runs. */
 function lookedUp<T>(found: T | undefined): T {
   assert(found !== undefined, 'a transaction reads what was looked up for it');
   return found;

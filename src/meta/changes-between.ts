@@ -1,4 +1,4 @@
-// The changes of all keys from one revision to another, for callers that catch up on what they have missed and then go on.
+// Replays the changes of all keys between two revisions, for callers that need to catch up.
 
 import type { Clock } from '../base/clock.js';
 import { limits } from '../base/limits.js';
@@ -9,8 +9,8 @@ import type { KvStore, WatchBatch } from './kv.js';
 const seenKey = textKey('retain/seen');
 
 /**
- * All changes of revisions `from` to `to`, both included; the store must have answered with `to`
- * before. May yield a few later ones. Throws `out_of_range` if the history does not go back that far.
+ * Yields all changes from revision `from` to `to`, inclusive, and possibly a few later ones. The store must already
+ * have reached `to`. Throws `out_of_range` if that history has been compacted.
  */
 export async function* changesBetween(
   kv: Pick<KvStore, 'watch' | 'txn'>,
@@ -19,7 +19,7 @@ export async function* changesBetween(
   to: number,
 ): AsyncGenerator<WatchBatch> {
   let cancel = () => {};
-  // In an etcd shared with others, `to` may be a revision of theirs, which a watch of our keys never reports.
+  // In a shared etcd, `to` may be another application's revision, which a watch of Cairn's keys never reports.
   const makeChange = () => {
     cancel = clock.after(limits.foreignRevisionMilliseconds, () => {
       kv.txn({ success: [{ kind: 'put', key: seenKey, value: new Uint8Array(0) }] }).catch(() => {});

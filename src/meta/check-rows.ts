@@ -1,4 +1,4 @@
-// Reads all rows of the metadata, each of which has a checksum, and finds out whether every key has the value that it should.
+// Verifies the checksum of every metadata row, and that every key's current version exists.
 
 import { errorCode } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -11,10 +11,10 @@ const all = { start: new Uint8Array(0), end: undefined };
 export async function countBadRows(db: RowReader): Promise<number> {
   let bad = 0;
   await eachStep(db, versionBounds(all), async (rows) => {
-    bad += rows.filter(([key, row]) => !isWhole(() => decodeVersion(key, row))).length;
+    bad += rows.filter(([key, row]) => !isIntact(() => decodeVersion(key, row))).length;
   });
   await eachStep(db, headBounds(all), async (rows) => {
-    const whole = rows.filter(([key, row]) => isWhole(() => decodeHead(key, row)));
+    const whole = rows.filter(([key, row]) => isIntact(() => decodeHead(key, row)));
     const versions = whole.map(([key, row]) => versionKey(keyOfHead(key), decodeHead(key, row).revision));
     const values = await db.getMany(versions);
     bad += rows.length - whole.length + values.filter((value) => value === undefined).length;
@@ -22,7 +22,7 @@ export async function countBadRows(db: RowReader): Promise<number> {
   return bad;
 }
 
-function isWhole(decode: () => unknown): boolean {
+function isIntact(decode: () => unknown): boolean {
   try {
     decode();
     return true;

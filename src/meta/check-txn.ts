@@ -1,6 +1,6 @@
-// The limits of the interface, the same for every engine. Each engine checks them before it does anything, so
-// that all engines accept the same calls. A transaction's bytes are those of its keys, range ends and values,
-// in the compares and both branches together, plus `kvOperationBytes` for each compare and operation.
+// Validates requests against the limits of the key-value interface. Every engine calls these first, so that all engines
+// accept the same calls. A transaction's size is that of the keys, range ends and values in its compares and both
+// branches, plus `kvOperationBytes` per compare and operation.
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -8,7 +8,7 @@ import { compareKeys, isInRange } from './keys.js';
 import type { Compare, KeyRange, Operation, PageOptions, RangeOptions, ReadOptions, Txn, WatchOptions } from './kv.js';
 
 export function checkKey(key: Uint8Array): void {
-  if (key.length === 0) throw new CairnError('invalid_argument', 'a key has at least one byte');
+  if (key.length === 0) throw new CairnError('invalid_argument', 'a key must not be empty');
   checkLength(key, limits.kvKeyBytesMax);
 }
 
@@ -21,7 +21,7 @@ export function checkRange({ start, end }: KeyRange): void {
   checkLength(start, limits.kvKeyBytesMax + 1);
   checkLength(end, limits.kvKeyBytesMax + 1);
   if (end.length > 0 && compareKeys(start, end) >= 0) {
-    throw new CairnError('invalid_argument', 'a range ends behind its start');
+    throw new CairnError('invalid_argument', 'the end of a range must be after its start');
   }
 }
 
@@ -31,7 +31,7 @@ export function checkRead({ revision }: ReadOptions): void {
 
 function checkPage({ limit, after }: PageOptions): void {
   if (limit !== undefined && !(Number.isInteger(limit) && limit >= 1 && limit <= limits.kvPageCountMax)) {
-    throw new CairnError('invalid_argument', `a page has 1 to ${limits.kvPageCountMax} keys, not ${limit}`);
+    throw new CairnError('invalid_argument', `the page limit must be from 1 to ${limits.kvPageCountMax}, not ${limit}`);
   }
   if (after !== undefined) checkKey(after);
 }
@@ -49,7 +49,7 @@ export function checkWatch(range: KeyRange, { from }: WatchOptions): void {
 
 export function checkRevision(revision: number): void {
   if (!Number.isSafeInteger(revision) || revision < 1) {
-    throw new CairnError('invalid_argument', `${revision} is no revision: they are 1 and up`);
+    throw new CairnError('invalid_argument', `a revision must be a positive integer, not ${revision}`);
   }
 }
 
@@ -57,7 +57,10 @@ export function checkTxn(txn: Txn): void {
   const { compares = [], success, failure = [] } = txn;
   for (const [what, list] of Object.entries({ compares, success, failure })) {
     if (list.length > limits.kvOperationsCountMax) {
-      throw new CairnError('too_large', `${what} has ${list.length} members: ${limits.kvOperationsCountMax} at most`);
+      throw new CairnError(
+        'too_large',
+        `${what} has ${list.length} items; the limit is ${limits.kvOperationsCountMax}`,
+      );
     }
   }
   compares.forEach(checkCompare);
@@ -67,7 +70,7 @@ export function checkTxn(txn: Txn): void {
   }
   const bytes = txnBytes(txn);
   if (bytes > limits.kvTxnBytesMax) {
-    throw new CairnError('too_large', `the transaction has ${bytes} bytes: ${limits.kvTxnBytesMax} at most`);
+    throw new CairnError('too_large', `the transaction has ${bytes} bytes; the limit is ${limits.kvTxnBytesMax}`);
   }
 }
 
@@ -86,7 +89,7 @@ export function txnBytes({ compares = [], success, failure = [] }: Txn): number 
 function checkCompare(compare: Compare): void {
   checkKey(compare.key);
   if (compare.target !== 'value' && !(Number.isSafeInteger(compare.value) && compare.value >= 0)) {
-    throw new CairnError('invalid_argument', `${compare.value} is no ${compare.target} to compare with`);
+    throw new CairnError('invalid_argument', `invalid ${compare.target} in a compare: ${compare.value}`);
   }
 }
 
@@ -96,7 +99,7 @@ function checkOperation(operation: Operation): void {
   if (operation.kind === 'range') checkPage(operation);
 }
 
-/** No key is written twice: in order of their starts, each write ends before the next begins. */
+/** Rejects overlapping writes. Sorted by start, each write must end before the next begins. */
 function checkWrites(operations: readonly Operation[]): void {
   const writes: KeyRange[] = [];
   for (const operation of operations) {
@@ -106,13 +109,13 @@ function checkWrites(operations: readonly Operation[]): void {
   writes.sort((a, b) => compareKeys(a.start, b.start));
   for (let i = 1; i < writes.length; i++) {
     if (isInRange(writes[i]!.start, writes[i - 1]!)) {
-      throw new CairnError('invalid_argument', 'a transaction writes no key twice');
+      throw new CairnError('invalid_argument', 'a transaction must not write a key twice');
     }
   }
 }
 
 function checkLength(key: Uint8Array, bytesMax: number): void {
   if (key.length > bytesMax) {
-    throw new CairnError('too_large', `a key has ${limits.kvKeyBytesMax} bytes at most, not ${key.length}`);
+    throw new CairnError('too_large', `a key has ${key.length} bytes; the limit is ${limits.kvKeyBytesMax}`);
   }
 }

@@ -1,4 +1,4 @@
-// Optimistic updates: read, decide, and write unless another writer was faster; repeated up to a limit.
+// The retry loop of optimistic concurrency: read, decide, compare-and-swap, and retry on conflict.
 
 import { backoff } from '../base/async/backoff.js';
 import { type Clock, sleep } from '../base/clock.js';
@@ -12,8 +12,8 @@ export interface RetryDeps {
 }
 
 /**
- * Calls `attempt` until it returns something other than undefined, which means that another writer was faster.
- * Throws `conflict` after `commitAttemptsCountMax` attempts, with waits of random length between them.
+ * Calls `attempt` until it returns a value; undefined means that it lost a race with another writer. Backs off with
+ * jitter between attempts, and throws `conflict` after `commitAttemptsCountMax`.
  */
 export async function untilCommitted<T>(
   { clock, random }: RetryDeps,
@@ -24,5 +24,5 @@ export async function untilCommitted<T>(
     if (outcome !== undefined) return outcome;
     await sleep(clock, backoff(tries, limits.commitRetryMilliseconds, random));
   }
-  throw new CairnError('conflict', 'too many others changed the same thing at this moment');
+  throw new CairnError('conflict', 'too many concurrent updates; try again');
 }

@@ -1,10 +1,10 @@
-// Keeps the history of a metadata store to about one interval: at the end of each interval,
-// the revision that was current at its beginning becomes the oldest that can be read.
+// Periodic compaction of the metadata's history. At the end of each interval, the revision that was current at its
+// start becomes the oldest readable one.
 
 import type { Clock } from '../base/clock.js';
 import type { KvStore } from './kv.js';
 
-/** Returns a function that stops it. `onError` gets the errors of failed compactions; the next compaction makes up for them. */
+/** Returns a function that stops it. `onError` receives failures; the next compaction makes up for them. */
 export function compactRegularly(
   kv: Pick<KvStore, 'status' | 'compact'>,
   clock: Clock,

@@ -1,11 +1,11 @@
-// How far the metadata has come.
+// Reads the current revision of the metadata.
 
 import { textKey } from './keys.js';
 import type { KvStore } from './kv.js';
 
 const anyKey = textKey('a');
 
-/** The revision of the last change, as reads see it that are not stale. */
+/** Returns the latest revision, by a linearizable read. */
 export async function currentRevision(kv: Pick<KvStore, 'range'>): Promise<number> {
   // An empty range costs next to nothing to read.
   return (await kv.range({ start: anyKey }, { after: anyKey })).revision;

@@ -1,5 +1,5 @@
-// A copy in memory of all rows under a prefix, which follows every change that any node makes. While it cannot, `isCurrent` is
-// false: whoever must not miss a change then does nothing that relies on the rows.
+// An in-memory mirror of all rows under a prefix, kept current by a watch. While the watch is down, `isCurrent` is
+// false, and a caller that must not miss a change must not rely on the rows.
 
 import { Listeners } from '../base/async/listeners.js';
 import { type Clock, sleep } from '../base/clock.js';
@@ -11,7 +11,7 @@ export interface FollowedRowsDeps {
   readonly kv: Pick<KvStore, 'range' | 'watch'>;
   readonly clock: Pick<Clock, 'after'>;
   readonly prefix: string;
-  /** Told why the rows cannot be followed at present. They are read again soon. */
+  /** Called when the watch fails. The rows are reloaded shortly after. */
   readonly onFailed: (error: unknown) => void;
 }
 
@@ -29,7 +29,7 @@ export class FollowedRows {
     this.#deps = deps;
   }
 
-  /** Resolves when all rows have been read. Fails as the metadata does. */
+  /** Resolves once all rows are loaded. Rejects if the metadata store fails. */
   static async open(deps: FollowedRowsDeps): Promise<FollowedRows> {
     const rows = new FollowedRows(deps);
     await rows.#readAll();
@@ -37,7 +37,7 @@ export class FollowedRows {
     return rows;
   }
 
-  /** No change up to this revision is missing. */
+  /** The mirror includes every change up to this revision. */
   get revision(): number {
     return this.#revision;
   }
@@ -50,15 +50,15 @@ export class FollowedRows {
     return this.#rows.get(nameOfText(key));
   }
 
-  /** All rows whose keys begin so, in no particular order. */
+  /** Yields the rows with this key prefix, in no particular order. */
   *under(prefix: string): Generator<KeyValue> {
     const name = nameOfText(prefix);
     for (const [key, row] of this.#rows) if (key.startsWith(name)) yield row;
   }
 
   /**
-   * Calls back after every change, and when `isCurrent` changes. `changed` has the names of the keys whose rows have changed;
-   * undefined: any of them may have. Returns a function that stops that.
+   * Calls back after every change, and when `isCurrent` changes. `changed` lists the `keyName`s of the changed rows, or
+   * is undefined if any may have changed. Returns a function that unsubscribes.
    */
   onChange(listener: (changed?: readonly string[]) => void): () => void {
     return this.#listeners.add(listener);
@@ -117,7 +117,7 @@ export class FollowedRows {
   }
 }
 
-/** The `keyName` of a text's key. Every write asks for a row, and in ASCII a text is that name itself. */
+/** Returns the `keyName` of a text key. This runs on every write, so ASCII, which is its own name, has a fast path. */
 function nameOfText(text: string): string {
   return /^[ -~]*$/.test(text) ? text : keyName(textKey(text));
 }

@@ -1,4 +1,4 @@
-// Rows whose values are JSON, so that people who look inside the metadata can read them.
+// Rows with JSON values, which operators can read when they inspect the metadata.
 
 import { CairnError } from '../base/errors.js';
 
@@ -8,11 +8,11 @@ export function encodeJsonRow(row: object): Uint8Array {
   return Buffer.from(JSON.stringify(row));
 }
 
-/** Throws `corrupt` for what is not JSON: rows are our own and come out of checked storage, so it must be damage. */
+/** Throws `corrupt` for invalid JSON. Cairn wrote the row itself, so it must be damaged. */
 export function decodeJsonRow(value: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(value));
   } catch (cause) {
-    throw new CairnError('corrupt', 'a row of the metadata cannot be read', { cause });
+    throw new CairnError('corrupt', 'a metadata row is not valid JSON', { cause });
   }
 }

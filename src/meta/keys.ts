@@ -1,18 +1,18 @@
-// Keys and ranges of keys, and the compares that are needed most.
+// Keys, key ranges and the most common compares.
 //
-// V8 keeps a short array inside its heap, and moves it out, at the price of several such arrays, when native code or `.buffer`
-// asks for its memory. So what is done with every key is done here without either.
+// V8 stores a short typed array on its heap, and moves it off, which is expensive, when native code or `.buffer`
+// accesses it. So these per-key helpers avoid both for short keys.
 
 import type { Compare, KeyRange, KeyValue } from './kv.js';
 
 const encoder = new TextEncoder();
 
-/** Longest text that is encoded here. Most keys are shorter, and calling the encoder costs more than a few bytes do. */
+/** Longest text encoded in JavaScript. Most keys are shorter, and for them `TextEncoder` is slower. */
 const shortCharactersMax = 64;
-/** Longer keys, and values, may have so much in common that the native comparison is faster. */
+/** Above this length, native comparison can be faster, since keys or values may share a long prefix. */
 const comparedHereBytesMax = 256;
 
-/** The UTF-8 bytes of a text. */
+/** Encodes text as a UTF-8 key. */
 export function textKey(text: string): Uint8Array {
   if (text.length > shortCharactersMax) return encoder.encode(text);
   const key = new Uint8Array(text.length);
@@ -24,9 +24,9 @@ export function textKey(text: string): Uint8Array {
   return key;
 }
 
-/** The text whose bytes these are. */
+/** Decodes a UTF-8 key. */
 export function keyText(key: Uint8Array): string {
-  // From an array, `Buffer.from` would copy.
+  // `Buffer.from(key)` would copy.
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString();
 }
 
@@ -68,7 +68,7 @@ export function present(key: Uint8Array): Compare {
   return { key, target: 'version', is: '>', value: 0 };
 }
 
-/** Holds if nobody has written the key since it was read: as `read`, or as absent if `read` is undefined. */
+/** Holds if the key has not been written since it was `read`. Undefined means that it was read as absent. */
 export function unchanged(key: Uint8Array, read: KeyValue | undefined): Compare {
   return { key, target: 'revision', is: '=', value: read?.revision ?? 0 };
 }
@@ -89,8 +89,8 @@ export interface KeySpan {
 /** The part of the range after the key `after`, if that is given. May be empty. */
 export function spanOf({ start, end }: KeyRange, after?: Uint8Array): KeySpan {
   const bound = end === undefined ? nextKey(start) : end.length === 0 ? undefined : end;
-  const isBehind = after !== undefined && compareKeys(after, start) >= 0;
-  return { start: isBehind ? nextKey(after) : start, end: bound };
+  const startsLater = after !== undefined && compareKeys(after, start) >= 0;
+  return { start: startsLater ? nextKey(after) : start, end: bound };
 }
 
 /** A key as a string with one character for each byte, for use in large Maps and Sets. */
@@ -99,10 +99,10 @@ export function keyName(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 
-/** Where accounts are kept, with hashes of passwords and a signing key. Exports leave these keys out. */
+/** The prefix of accounts, including password hashes and the signing key. Exports omit these keys. */
 export const accountsPrefix: Uint8Array = textKey('auth/');
 
-/** Where it is kept in which order the objects of a bucket count. Exports leave these keys out, too: they are of no use elsewhere. */
+/** The prefix of a bucket's commit log. Exports omit these keys too, since they are useless elsewhere. */
 const bucketPrefix: Uint8Array = textKey('bucket/');
 
 export function isOfBucket(key: Uint8Array): boolean {

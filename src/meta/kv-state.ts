@@ -1,10 +1,10 @@
-// The state machine of the metadata, over the rows of an ordered database: it applies entries in order and returns
-// their answers. It does not know how the entries got their order, so one node and a group of nodes share it:
-// LevelKv makes the order itself, a Raft host takes it from its log. What was answered is durable. One `apply` may
-// run at a time; reads and watches may run beside it, and see a state that was reached, never part of a transaction.
+// The metadata's state machine, over an ordered row database. It applies entries in order and returns their outcomes,
+// without knowing where the order comes from: `LevelKv` assigns it locally, and a Raft node takes it from its log.
+// Returned outcomes are durable. Only one `apply` may run at a time. Reads and watches may run concurrently with it,
+// and never see part of a transaction.
 //
-// After a crash the state is that of an entry that had been applied, at least the last one that was answered with a change.
-// `appliedIndex` says which; the entries after it must be applied again. After a failed write the state is as before.
+// After a crash, the state is as of some applied entry, no older than the last acknowledged change. `appliedIndex` says
+// which; later entries must be applied again. A failed write leaves the state unchanged.
 
 import { Listeners } from '../base/async/listeners.js';
 import { assert, CairnError } from '../base/errors.js';
@@ -35,7 +35,7 @@ export class KvState {
   readonly #sweeper: Sweeper;
   readonly #listeners = new Listeners();
   #state: StateRow;
-  /** The first revision of the last write that changed anything, and the keys of the heads that it changed. */
+  /** The first revision of the last write that changed anything, and the head rows that it changed. */
   #lastWrite: { readonly from: number; readonly headKeys: readonly Uint8Array[] } | undefined;
   #durableIndex: number;
   #isApplying = false;
@@ -48,7 +48,9 @@ export class KvState {
     this.#sweeper = new Sweeper(db);
   }
 
-  /** Takes over the database, and closes it on failure. Throws `corrupt` if it holds something else. */
+  /**
+   * Takes ownership of the database, and closes it on failure. Throws `corrupt` if it is not in the expected format.
+   */
   static async open(db: RowDb): Promise<KvState> {
     try {
       await checkFormat(db);
@@ -65,7 +67,7 @@ export class KvState {
     return this.#state.revision;
   }
 
-  /** Revisions before this one cannot be read, and changes up to it are forgotten. */
+  /** Earlier revisions cannot be read, and changes up to this one cannot be watched. */
   get compacted(): number {
     return this.#state.compacted;
   }
@@ -75,16 +77,16 @@ export class KvState {
     return this.#state.appliedIndex;
   }
 
-  /** Index of the last entry that the disk knows to have been applied; later entries have changed nothing. */
+  /** The applied index stored on disk. Later applied entries have changed nothing. */
   get durableIndex(): number {
     return this.#durableIndex;
   }
 
   /**
-   * Resolves with one outcome for each entry, in order, when their changes are durable. After a failed write there are
-   * outcomes only for the entries before it; the others have changed nothing, and may be applied again. Rejects if that is
-   * true of all entries. `rowsAt` returns rows that are written in the same step as the state after the entry of that index.
-   * `known` gets the outcomes earlier, as soon as they are certain, for callers whose entries are already safe elsewhere.
+   * Resolves with one outcome per entry, in order, once their changes are durable. After a failed write, only the
+   * entries before it have outcomes; the rest changed nothing and may be applied again. Rejects if none has an outcome.
+   * `rowsAt` returns extra rows to write atomically with the state at that index. `known` gets the outcomes as soon as
+   * they are certain, for callers whose entries are already durable elsewhere.
    */
   async apply(
     entries: readonly KvEntry[],
@@ -92,7 +94,7 @@ export class KvState {
     known: (outcomes: readonly KvOutcome[]) => void = () => {},
   ): Promise<KvOutcome[]> {
     this.refuseWhenClosed();
-    assert(!this.#isApplying, 'entries are applied one call after the other');
+    assert(!this.#isApplying, 'calls of apply do not overlap');
     this.#isApplying = true;
     try {
       const commit = (rows: readonly RowChange[], state: StateRow) =>
@@ -127,33 +129,33 @@ export class KvState {
     return this.#at(revision, (reader) => countKeysAt(reader, range, revision));
   }
 
-  /** Changes of the keys from this revision on, all or the first of them. Throws `out_of_range` if they are forgotten. */
+  /** Returns the next changes in the span, starting at revision `from`. Throws `out_of_range` if they are compacted. */
   async changes(from: number, span: KeySpan): Promise<Changes> {
-    this.refuseForgotten(from);
+    this.refuseCompacted(from);
     if (this.#isUnchanged(from, span)) return { batches: [], through: this.revision };
     return readChanges(this.#db, from, this.revision, span).catch((error) => {
       // The values may have been compacted and swept away while the changes were read.
-      this.refuseForgotten(from);
+      this.refuseCompacted(from);
       throw error;
     });
   }
 
-  /** Whether it is known without a read that nothing there has changed from this revision on. Most watches wait for few keys. */
+  /** Fast path: whether the span is known to be unchanged since `from` without a read. Most watches cover few keys. */
   #isUnchanged(from: number, span: KeySpan): boolean {
     if (this.#lastWrite === undefined || from < this.#lastWrite.from) return false;
     const { gte, lt } = headBounds(span);
     return !this.#lastWrite.headKeys.some((key) => compareKeys(key, gte) >= 0 && compareKeys(key, lt) < 0);
   }
 
-  refuseForgotten(revision: number): void {
+  refuseCompacted(revision: number): void {
     if (revision <= this.compacted) throw compactedError(revision);
   }
 
   refuseWhenClosed(): void {
-    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata is closed');
+    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata store is closed');
   }
 
-  /** Calls back after every change of the state, and when it is closed. Returns a function that stops that. */
+  /** Calls back after every state change, and on close. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     return this.#listeners.add(listener);
   }
@@ -170,7 +172,7 @@ export class KvState {
     const { revision, compacted } = this.#state;
     const isChanged = state.revision !== revision || state.compacted !== compacted;
     const isFar = state.appliedIndex - this.#durableIndex >= limits.kvUnwrittenEntriesMax;
-    // Entries that changed nothing change nothing if they are applied again, so most of them cost no write.
+    // Entries that changed nothing are safe to replay, so most of them need no write.
     if (isChanged || isFar) {
       await this.#db.write([...rows, ...more, { key: stateKey, value: encodeState(state) }]);
       this.#durableIndex = state.appliedIndex;
@@ -187,9 +189,9 @@ export class KvState {
     this.#listeners.emit();
   }
 
-  /** Reads an earlier revision. If it is not compacted once the snapshot is taken, the snapshot contains all of it. */
+  /** Reads at an earlier revision. If it is not compacted when the snapshot is taken, the snapshot has all of it. */
   async #at<T>(revision: number, read: (reader: RowReader) => Promise<T>): Promise<T> {
-    if (revision > this.revision) throw new CairnError('out_of_range', `revision ${revision} is still to come`);
+    if (revision > this.revision) throw new CairnError('out_of_range', `revision ${revision} is in the future`);
     return this.#withSnapshot((reader) => {
       if (revision < this.compacted) throw compactedError(revision);
       return read(reader);
@@ -218,11 +220,12 @@ async function readState(reader: RowReader): Promise<StateRow> {
 async function checkFormat(db: RowDb): Promise<void> {
   const [format] = await db.getMany([formatKey]);
   if (format !== undefined) {
-    if (Buffer.compare(format, formatValue) !== 0) throw new CairnError('corrupt', 'the metadata is of another format');
+    if (Buffer.compare(format, formatValue) !== 0)
+      throw new CairnError('corrupt', 'the metadata has an unknown format');
     return;
   }
   const cursor = db.cursor({ gte: new Uint8Array(0), lt: Uint8Array.of(0xff) }, { keysOnly: true });
   const rows = await cursor.next(1).finally(() => cursor.close());
-  if (rows.length > 0) throw new CairnError('corrupt', 'the metadata does not say its format');
+  if (rows.length > 0) throw new CairnError('corrupt', 'the metadata has no format marker');
   await db.write([{ key: formatKey, value: formatValue }]);
 }

@@ -1,32 +1,31 @@
-// The one interface to metadata: a small, ordered, transactional key-value store with
-// revisions, shaped like etcd's. Three engines implement it (LevelDB on this machine, our Raft
-// group, an etcd cluster), and one conformance suite holds them to it. Every engine promises:
-//   - a transaction is done as a whole or not at all, is durable when it is answered, and transactions have one order;
-//   - a transaction that changes something takes the next revision. One that changes nothing (it only read, or deleted what
-//     was not there) takes none. Revisions are never reused, not even after a crash;
-//   - reads see everything that was answered before they were asked (linearizable), unless they ask for `stale`;
-//   - all methods may be called concurrently. Arrays handed in must not change until the call is answered.
-// Errors, beside those named below: `invalid_argument` and `too_large` by the limits every engine
-// shares (`check-txn.ts`), with nothing changed; `unavailable` and `timeout` when the engine cannot
-// answer: a transaction may then have happened or not; `storage` and `no_space` when the disk fails.
+// The metadata interface: a small, ordered, transactional key-value store with revisions, modeled on etcd. Three
+// engines implement it (local LevelDB, Cairn's Raft group, and etcd), and all pass one conformance suite. Guarantees:
+//   - Transactions are atomic, totally ordered, and durable once acknowledged.
+//   - A transaction that changes something takes the next revision. One that only reads, or deletes absent keys, takes
+//     none. Revisions are never reused, even after a crash.
+//   - Reads are linearizable unless they set `stale`.
+//   - All methods may be called concurrently. Arrays passed in must not change until the call completes.
+// Any method may throw `invalid_argument` or `too_large` for the limits in `check-txn.ts`, with nothing changed;
+// `unavailable` or `timeout`, after which a transaction may or may not have committed; and `storage` or `no_space` if
+// the disk fails.
 
-/** A key's present value, or, read at an earlier revision, its value then. */
+/** A key and its value, as of the revision that was read. */
 export interface KeyValue {
   /** 1 to `kvKeyBytesMax` bytes; ordered byte by byte. */
   readonly key: Uint8Array;
-  /** Empty when only keys were asked for. */
+  /** Empty in a `keysOnly` read. */
   readonly value: Uint8Array;
-  /** Revision of the put that made the key, or made it again after it was deleted. */
+  /** Revision of the put that created the key, or re-created it after a delete. */
   readonly createRevision: number;
   /** Revision of the last put. */
   readonly revision: number;
-  /** Number of puts since the key was made, including that one: 1 and up. */
+  /** Number of puts since the key was created, starting at 1. */
   readonly version: number;
 }
 
 /**
- * The keys from `start`, included, to `end`, excluded; without `end`, the key `start` alone. An empty `end` means that
- * there is none: all keys from `start` on. An empty `start` is before all keys. See `prefixRange`.
+ * The half-open key range [start, end). Without `end`, only the key `start`. An empty `start` or `end` means no bound
+ * on that side. See `prefixRange`.
  */
 export interface KeyRange {
   readonly start: Uint8Array;
@@ -34,18 +33,16 @@ export interface KeyRange {
 }
 
 export interface ReadOptions {
-  /** Answer from the node's own state, which may be older than what has been answered. Cheaper on a cluster. */
+  /** Reads the node's local state, which may miss acknowledged writes. Cheaper in a cluster. */
   readonly stale?: boolean | undefined;
-  /**
-   * Read the state as it was right after this revision. `out_of_range` when it has been compacted or is still to come.
-   */
+  /** Reads the state as of this revision. Throws `out_of_range` if it is compacted or in the future. */
   readonly revision?: number | undefined;
 }
 
 export interface PageOptions {
   /** At most this many keys: 1 to `kvPageCountMax`, which is also the default. */
   readonly limit?: number | undefined;
-  /** Only keys greater than this one: the last of the page before. */
+  /** Only keys greater than this one: the last key of the previous page. */
   readonly after?: Uint8Array | undefined;
   /** Leave values empty. */
   readonly keysOnly?: boolean | undefined;
@@ -56,12 +53,12 @@ export type RangeOptions = ReadOptions & PageOptions;
 /** Keys in order. A page ends early once its keys and values have reached `kvPageBytesMax`. */
 export interface Page {
   readonly items: readonly KeyValue[];
-  /** Whether the range has keys after the last one here. The number of items does not tell. */
+  /** Whether the range has more keys. A short page does not imply the end. */
   readonly more: boolean;
 }
 
 export interface RangePage extends Page {
-  /** The revision whose state this is. Later pages read at it fit this one, and a watch from the next revision misses nothing. */
+  /** The revision that was read. Read later pages at it for consistency; a watch from the next one misses nothing. */
   readonly revision: number;
 }
 
@@ -81,8 +78,8 @@ export type Compare =
     };
 
 /**
- * Reads of a transaction see the state before all of its writes, wherever they stand. No key may be written twice, so no
- * two puts or deletes may overlap. One delete may hit `kvDeletedCountMax` keys.
+ * A transaction's reads see the state before all of its writes, regardless of their position. Puts and deletes must not
+ * overlap. One delete may remove up to `kvDeletedCountMax` keys.
  */
 export type Operation =
   | { readonly kind: 'put'; readonly key: Uint8Array; readonly value: Uint8Array }
@@ -91,13 +88,13 @@ export type Operation =
 
 export type OperationResult =
   | { readonly kind: 'put' }
-  /** `deleted`: how many keys there were. */
+  /** `deleted` is the number of keys removed. */
   | { readonly kind: 'delete'; readonly deleted: number }
   | ({ readonly kind: 'range' } & Page);
 
 /**
- * `success` is done if all `compares` hold, `failure` otherwise. Each of the three has at most `kvOperationsCountMax`
- * members, and their bytes together, as `check-txn.ts` counts them, are at most `kvTxnBytesMax`.
+ * Runs `success` if all `compares` hold, and `failure` otherwise. Each list has at most `kvOperationsCountMax` items,
+ * and their total size, as counted by `check-txn.ts`, is at most `kvTxnBytesMax`.
  */
 export interface Txn {
   readonly compares?: readonly Compare[] | undefined;
@@ -118,25 +115,25 @@ export type KvEvent =
   | { readonly kind: 'put'; readonly item: KeyValue }
   | { readonly kind: 'delete'; readonly key: Uint8Array; readonly revision: number };
 
-/** All that one transaction changed in a watched range, in order of keys. Never a part, and empty only as progress. */
+/** All changes of one transaction within a watched range, in key order. Empty only as a progress notification. */
 export interface WatchBatch {
   readonly revision: number;
   readonly events: readonly KvEvent[];
 }
 
 export interface WatchOptions {
-  /** The first revision of interest, 1 or more. May be past or still to come. */
+  /** The first revision to report, at least 1. May be in the past or the future. */
   readonly from: number;
   /** Ends the watch with `canceled`. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * For callers that take silence to mean that nothing has changed. The watch fails with `unavailable` as soon as it may
-   * miss changes, instead of waiting until it can go on. The caller must then read again what it derived from the watch.
+   * For callers that treat silence as "nothing has changed". The watch fails with `unavailable` as soon as it might be
+   * missing changes, instead of waiting to resume. The caller must then reload what it derived from the watch.
    */
   readonly endsWhenCutOff?: boolean | undefined;
   /**
-   * Now and then the watch also hands out a revision without events: up to there it has told everything. A caller who begins
-   * again behind the last change of a quiet range may find its history compacted; behind the last progress he does not.
+   * Requests progress notifications: occasional batches without events, up to whose revision the watch is complete.
+   * Resuming from the last change of a quiet range may hit compacted history; resuming from the last progress does not.
    */
   readonly tellsProgress?: boolean | undefined;
 }
@@ -155,7 +152,7 @@ export interface PeerStatus {
 
 export interface KvStatus {
   readonly engine: 'level' | 'raft' | 'etcd';
-  /** The node that answers; for etcd, the member that was asked. */
+  /** The responding node; for etcd, the member that was queried. */
   readonly nodeId: string;
   readonly role: NodeRole;
   readonly term: number;
@@ -163,7 +160,7 @@ export interface KvStatus {
   readonly leaderId: string | undefined;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** The last revision that the answering node has applied. */
+  /** The last revision that the responding node has applied. */
   readonly revision: number;
   /** The other members as the leader sees them. Empty while there is no leader. */
   readonly peers: readonly PeerStatus[];
@@ -172,22 +169,22 @@ export interface KvStatus {
 export interface KvStore {
   get(key: Uint8Array, options?: ReadOptions): Promise<KeyValue | undefined>;
   range(range: KeyRange, options?: RangeOptions): Promise<RangePage>;
-  /** Counts the keys. It reads them all, without values. */
+  /** Counts the keys by scanning them all, without values. */
   count(range: KeyRange, options?: ReadOptions): Promise<number>;
   txn(txn: Txn): Promise<TxnResult>;
   /**
-   * Every change of the range from revision `from` on, in order of revisions, with none left out, for as long as
-   * the caller iterates; breaking off frees everything. Fails with `out_of_range` if the history has been
-   * compacted. The caller then reads the range again, and watches from the revision after the one of that answer.
+   * Yields every change in the range from revision `from`, in order and without gaps. Ending the iteration frees all
+   * resources. Throws `out_of_range` if the history is compacted; the caller should then reread the range, and watch
+   * from the revision after that read.
    */
   watch(range: KeyRange, options: WatchOptions): AsyncIterable<WatchBatch>;
   /**
-   * Forgets what was overwritten or deleted up to this revision. Reads at this revision and
-   * later ones still work, earlier ones do not; watches from it or before fail. Compacting again
-   * does nothing; `out_of_range` for revisions still to come. Space is freed in the background.
+   * Discards values overwritten or deleted up to this revision. Reads at it or later still work; earlier reads, and
+   * watches from it or earlier, fail. Idempotent. Throws `out_of_range` for a future revision. Space is freed in the
+   * background.
    */
   compact(revision: number): Promise<void>;
   status(): Promise<KvStatus>;
-  /** Waits for transactions under way and ends watches with `unavailable`, like every later call. */
+  /** Waits for transactions in flight. Watches and later calls fail with `unavailable`. */
   close(): Promise<void>;
 }

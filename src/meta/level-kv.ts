@@ -1,5 +1,5 @@
-// Metadata on this machine alone, in LevelDB. Transactions take effect in the order of the calls. Those that come while a
-// batch is being made durable wait for the next batch and share its sync. Reads do not wait: what was answered is there.
+// The single-node metadata engine, on LevelDB. Transactions take effect in call order, with group commit: those that
+// arrive during a sync share the next one. Reads never wait, and see every acknowledged write.
 
 import { Batcher, type Queued } from '../base/async/batcher.js';
 import { CairnError } from '../base/errors.js';
@@ -34,9 +34,9 @@ import { openLevelRowDb } from './level-row-db.js';
 import { watchState } from './watch-state.js';
 
 export interface LevelKvOptions {
-  /** Directory of the database; made if it is missing. */
+  /** The database directory, created if it is missing. */
   readonly directory: string;
-  /** What `status` calls this node. */
+  /** The node name that `status` reports. */
   readonly nodeId: string;
   readonly level?: LevelDbOptions;
 }
@@ -119,9 +119,9 @@ export class LevelKv implements KvStore {
   }
 
   async #submit(command: KvCommand, bytes: number): Promise<TxnResult | undefined> {
-    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata is closed');
+    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata store is closed');
     if (this.#queuedBytes + bytes > limits.kvQueueBytesMax) {
-      throw new CairnError('overloaded', `${this.#queuedBytes} bytes wait to be written to the metadata`);
+      throw new CairnError('overloaded', `the metadata write queue is full (${this.#queuedBytes} bytes)`);
     }
     this.#queuedBytes += bytes;
     return this.#batcher.add({ command, bytes });

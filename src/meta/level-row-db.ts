@@ -1,4 +1,5 @@
-// Rows in LevelDB. One process holds the directory at a time. The rows include secrets, so a new directory is for its owner alone.
+// A row database on LevelDB, which one process at a time may open. The rows include secrets, so a new directory is
+// accessible only to its owner.
 
 import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -7,7 +8,7 @@ import { LevelDb, type LevelDbOptions, type LevelReader } from '../lib/leveldb/l
 import { nodeFileSystem, privateFileSystem, promptReads } from '../lib/log/node-file-system.js';
 import type { RowDb, RowReader } from './row-db.js';
 
-/** Makes the database if there is none. Throws `unavailable` while another process has it open, `corrupt` if it is damaged. */
+/** Opens or creates the database. Throws `unavailable` if another process has it open, `corrupt` if it is damaged. */
 export async function openLevelRowDb(directory: string, options?: LevelDbOptions): Promise<RowDb> {
   await nodeFileSystem.makeDirectory(dirname(directory));
   await privateFileSystem.makeDirectory(directory);
@@ -34,8 +35,8 @@ export async function openLevelRowDb(directory: string, options?: LevelDbOptions
 }
 
 /**
- * LevelDB creates files by the umask, and the directory's mode is what protects them. Their own modes matter to copies that are made
- * file by file. Never fails: LevelDB may remove a file meanwhile, and some file systems have no modes.
+ * Restricts the files to their owner. LevelDB creates them according to the umask; the directory's mode protects them,
+ * but not file-by-file copies. Never fails: LevelDB may delete a file meanwhile, and some file systems have no modes.
  */
 async function restrictFiles(directory: string): Promise<void> {
   const names = await privateFileSystem.list(directory).catch(() => []);
@@ -43,8 +44,8 @@ async function restrictFiles(directory: string): Promise<void> {
 }
 
 /**
- * Reads a few rows in this turn of the event loop, as small reads of blobs are, since a thread would cost several times as much.
- * Undefined for many rows, and when a thread has to do it.
+ * Reads a few rows synchronously, like small blobs, since the thread pool costs several times as much. Returns
+ * undefined if there are too many rows, or the read has to go to the thread pool.
  */
 function readNow(db: LevelDb, keys: readonly Uint8Array[]): (Uint8Array | undefined)[] | undefined {
   if (keys.length > limits.promptRowsCountMax) return undefined;
@@ -56,7 +57,7 @@ function readNow(db: LevelDb, keys: readonly Uint8Array[]): (Uint8Array | undefi
     });
     return read === undefined ? undefined : rows;
   } catch {
-    // The database may be about to be opened again, which the other way waits for.
+    // The database may be reopening. The asynchronous path waits for that.
     return undefined;
   }
 }

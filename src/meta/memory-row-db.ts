@@ -1,4 +1,4 @@
-// Rows in memory, for servers over a store in memory, and for tests. Snapshots share the rows until the next write.
+// An in-memory row database, for in-memory servers and tests. Snapshots are copy-on-write.
 
 import { CairnError } from '../base/errors.js';
 import { compareKeys } from './keys.js';
@@ -8,7 +8,7 @@ import type { RowBounds } from './rows.js';
 const noBytes = new Uint8Array(0);
 
 export class MemoryRowDb implements RowDb {
-  /** In order of keys. Every write replaces the array, so that readers of the old one may go on. */
+  /** Sorted by key. Every write replaces the array, so readers of the old one are unaffected. */
   #rows: readonly Row[] = [];
   #isClosed = false;
 
@@ -30,8 +30,8 @@ export class MemoryRowDb implements RowDb {
     const rows = [...this.#rows];
     for (const { key, value } of changes) {
       const at = indexOf(rows, key);
-      const isThere = rows[at] !== undefined && compareKeys(rows[at][0], key) === 0;
-      rows.splice(at, isThere ? 1 : 0, ...(value === undefined ? [] : [[key, value] as const]));
+      const exists = rows[at] !== undefined && compareKeys(rows[at][0], key) === 0;
+      rows.splice(at, exists ? 1 : 0, ...(value === undefined ? [] : [[key, value] as const]));
     }
     this.#rows = rows;
   }
@@ -68,7 +68,7 @@ export class MemoryRowDb implements RowDb {
   }
 
   #refuseWhenClosed(): void {
-    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata is closed');
+    if (this.#isClosed) throw new CairnError('unavailable', 'the metadata store is closed');
   }
 }
 

@@ -1,4 +1,4 @@
-// A page under construction: takes keys in order until there are enough of them, or enough bytes.
+// Builds one page of a range read, up to a limit of keys or bytes.
 
 import { limits } from '../base/limits.js';
 import type { KeyValue, Page } from './kv.js';
@@ -19,7 +19,7 @@ export class PageBuilder {
     return this.#items.length === this.#limit || this.#bytes >= limits.kvPageBytesMax;
   }
 
-  /** A key for which there is no room is not taken; it shows that there are more. */
+  /** If the page is full, drops the item and records that there are more. */
   add(item: KeyValue): void {
     if (this.isFull) {
       this.#more = true;

@@ -1,20 +1,20 @@
-// What a transaction does, as a pure function of the state it meets: no clock, no randomness, no waiting. Every
-// node of a cluster that performs the same transactions in the same order from the same state ends in the same
-// state and with the same answers. The caller has looked up beforehand everything that the transaction can ask for.
+// Transaction semantics as a pure function of the current state, with no clock, randomness or I/O. Nodes that run the
+// same transactions in the same order reach the same state and results. The caller prefetches everything that a
+// transaction may read.
 
 import { compareKeys } from './keys.js';
 import type { Compare, Comparison, KeyRange, Operation, OperationResult, Page } from './kv.js';
 import type { KeyHead } from './rows.js';
 
-/** What the transaction may ask about the state before it. */
+/** The prefetched state before the transaction. */
 export interface KvView {
   /** The head of any key compared or put. Undefined if there is no such key. */
   head(key: Uint8Array): KeyHead | undefined;
   /** The value of a present key whose value is compared. */
   value(key: Uint8Array): Uint8Array;
-  /** The answer to one of the transaction's range operations. */
+  /** The result of one of the transaction's range operations. */
   page(operation: Operation & { kind: 'range' }): Page;
-  /** The keys of one of its deletes. */
+  /** The keys that one of its deletes removes. */
   keys(range: KeyRange): readonly PresentKey[];
 }
 

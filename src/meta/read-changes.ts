@@ -1,4 +1,4 @@
-// The changes of a span of keys, from the lists that each revision leaves.
+// Reads the changes in a key span from the per-revision change rows.
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -11,7 +11,7 @@ import { changeBounds, decodeChange, decodeVersion, revisionOfChange, versionKey
 export interface Changes {
   /** One for each revision that changed something there, in order. */
   readonly batches: readonly WatchBatch[];
-  /** Up to this revision no change is missing. */
+  /** The batches are complete up to this revision. */
   readonly through: number;
 }
 
@@ -21,7 +21,7 @@ interface FoundChange {
   readonly deleted: boolean;
 }
 
-/** Changes of revisions `from` to `to`, or the first of them. Throws `corrupt` if they are no longer all there. */
+/** Returns the changes of revisions `from` to `to`, or a prefix of them. Throws `corrupt` if a value is missing. */
 export async function readChanges(reader: RowReader, from: number, to: number, span: KeySpan): Promise<Changes> {
   const { found, through } = await findChanges(reader, from, to, span);
   const puts = found.filter(({ deleted }) => !deleted).map(({ key, revision }) => versionKey(key, revision));
@@ -36,14 +36,14 @@ export async function readChanges(reader: RowReader, from: number, to: number, s
       continue;
     }
     const row = rows[nextPut];
-    if (row === undefined) throw new CairnError('corrupt', 'the metadata lacks the value of a change');
+    if (row === undefined) throw new CairnError('corrupt', 'the value of a metadata change is missing');
     const { createRevision, version, value } = decodeVersion(puts[nextPut++]!, row);
     events.push({ kind: 'put', item: { key, value, createRevision, revision, version } });
   }
   return { batches, through };
 }
 
-/** Whole revisions, until there are enough changes. */
+/** Collects whole revisions until a batch limit is reached. */
 async function findChanges(
   reader: RowReader,
   from: number,

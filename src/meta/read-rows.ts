@@ -1,4 +1,4 @@
-// Reads of one state of the rows: the present one by the keys' heads, an earlier one by their versions.
+// Reads keys from the rows: the current state through head rows, and earlier revisions through version rows.
 
 import { CairnError } from '../base/errors.js';
 import { limits } from '../base/limits.js';
@@ -23,7 +23,7 @@ import {
 
 const noBytes = new Uint8Array(0);
 
-/** One answer for each key, in order. */
+/** Returns one result per key, in order. */
 export async function readHeads(reader: RowReader, keys: readonly Uint8Array[]): Promise<(KeyHead | undefined)[]> {
   if (keys.length === 0) return [];
   const rowKeys = keys.map(headKey);
@@ -31,26 +31,26 @@ export async function readHeads(reader: RowReader, keys: readonly Uint8Array[]):
   return rows.map((row, i) => row && decodeHead(rowKeys[i]!, row));
 }
 
-/** The values of those keys, in order. Throws `corrupt` if one is missing: the heads must be of the reader's own state. */
+/** Returns the keys' values, in order. The heads must come from the same state; a missing value throws `corrupt`. */
 export async function readValues(reader: RowReader, keys: readonly PresentKey[]): Promise<Uint8Array[]> {
   if (keys.length === 0) return [];
   const rowKeys = keys.map(({ key, head }) => versionKey(key, head.revision));
   const rows = await reader.getMany(rowKeys);
   return rows.map((row, i) => {
-    if (row === undefined) throw new CairnError('corrupt', 'the metadata lacks the value of a key');
+    if (row === undefined) throw new CairnError('corrupt', 'the value of a metadata key is missing');
     return decodeVersion(rowKeys[i]!, row).value;
   });
 }
 
 /**
- * The key as it is now. Reads again if its value was overwritten and swept away after its head was read. Throws `corrupt` if the
- * value is missing although the head has not changed.
+ * Reads a key's current value. Retries if it was overwritten and swept after its head was read. Throws `corrupt` if the
+ * value is missing although the head is unchanged.
  */
 export async function readKey(reader: RowReader, key: Uint8Array): Promise<KeyValue | undefined> {
   for (let missing: number | undefined; ; ) {
     const [head] = await readHeads(reader, [key]);
     if (head === undefined) return undefined;
-    if (head.revision === missing) throw new CairnError('corrupt', 'the metadata lacks the value of a key');
+    if (head.revision === missing) throw new CairnError('corrupt', 'the value of a metadata key is missing');
     const rowKey = versionKey(key, head.revision);
     const [row] = await reader.getMany([rowKey]);
     if (row !== undefined) return { key, value: decodeVersion(rowKey, row).value, ...head };
@@ -120,7 +120,7 @@ export async function presentKeys(reader: RowReader, span: KeySpan, countMax: nu
   return found.slice(0, countMax);
 }
 
-/** Batches of rows, as the cursor brings them. */
+/** Yields the rows in batches, as the cursor returns them. */
 export async function* rowsIn(reader: RowReader, bounds: RowBounds, keysOnly: boolean): AsyncGenerator<Row[]> {
   if (compareKeys(bounds.gte, bounds.lt) >= 0) return;
   const cursor = reader.cursor(bounds, { keysOnly });

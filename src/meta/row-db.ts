@@ -1,5 +1,5 @@
-// What a metadata store needs of the ordered database under it. LevelDB is one (`level-row-db.ts`); tests bring one that
-// forgets. Keys are ordered byte by byte. Methods fail with CairnErrors: `storage`, `no_space`, `corrupt`, `unavailable`.
+// The ordered database under a metadata store. LevelDB implements it (`level-row-db.ts`); tests use one that can lose
+// writes. Keys are ordered bytewise. Methods throw `storage`, `no_space`, `corrupt` or `unavailable`.
 
 import type { RowBounds } from './rows.js';
 
@@ -11,7 +11,7 @@ export interface RowChange {
   readonly value: Uint8Array | undefined;
 }
 
-/** Reads rows in order, from a state that does not change. One call at a time. */
+/** Reads rows in order from a consistent state. Calls must not overlap. */
 export interface RowCursor {
   /** At most `count` rows, and fewer if they are large, but at least one unless there are no more. */
   next(count: number): Promise<Row[]>;
@@ -19,9 +19,9 @@ export interface RowCursor {
 }
 
 export interface RowReader {
-  /** One answer for each key, in order. */
+  /** Returns one result per key, in order. */
   getMany(keys: readonly Uint8Array[]): Promise<(Uint8Array | undefined)[]>;
-  /** `keysOnly`: the values are empty, and cost nothing. */
+  /** With `keysOnly`, values are not read and come back empty. */
   cursor(bounds: RowBounds, options?: { readonly keysOnly?: boolean }): RowCursor;
 }
 
@@ -33,10 +33,10 @@ export interface RowSnapshot extends RowReader {
 export interface RowDb extends RowReader {
   snapshot(): Promise<RowSnapshot>;
   /**
-   * Writes all of the changes or none. They are durable and visible to reads when it resolves, and may be visible
-   * earlier. Calls take effect in order. After a failure none of the changes is there, and later calls may succeed.
+   * Writes the changes atomically. They are durable and visible when it resolves, and may be visible earlier. Calls
+   * take effect in order. After a failure nothing has changed, and later calls may succeed.
    */
   write(changes: readonly RowChange[]): Promise<void>;
-  /** Waits for calls under way. */
+  /** Waits for calls in flight. */
   close(): Promise<void>;
 }

@@ -1,7 +1,6 @@
-// Keys and values of the rows under a metadata store, byte by byte; the tables are in docs/FORMATS.md. Every present key
-// has a head, found by the key alone; every put and delete has a version, by key and then by revision, the newest first;
-// and every revision lists its changes in order of keys. Each value ends in a CRC-32 over its row's key and itself, because
-// LevelDB does not check by default what it reads.
+// The row encoding of the metadata's MVCC store (see docs/reference/formats.md). Each live key has a head row. Each put
+// or delete has a version row, sorted by key and then newest first. Each revision has change rows, in key order. Every
+// value ends with a CRC-32 of the row's key and value, because LevelDB does not verify reads by default.
 
 import { CairnError } from '../base/errors.js';
 import { crc32 } from '../base/node/crc32.js';
@@ -15,7 +14,7 @@ const versionPrefix = 0x76; // v
 const format = 1;
 const deletedFlag = 1;
 
-/** The length of what every row begins with: format, flags, and three numbers, of which some kinds use fewer. */
+/** The fixed header of every row: format, flags and three numbers, not all of which every row kind uses. */
 const fieldsBytes = 26;
 const checksumBytes = 4;
 const revisionBytes = 8;
@@ -23,20 +22,20 @@ const changeKeyBytes = 13;
 const half = 2 ** 32;
 const revisionEnd = 2n ** 64n - 1n;
 
-/** Rows from `gte`, included, to `lt`, excluded. */
+/** The half-open row range [gte, lt). */
 export interface RowBounds {
   readonly gte: Uint8Array;
   readonly lt: Uint8Array;
 }
 
-/** What is known of a present key, apart from its value. */
+/** The metadata of a live key, without its value. */
 export interface KeyHead {
   readonly createRevision: number;
   readonly revision: number;
   readonly version: number;
 }
 
-/** What a put or delete left behind. For a delete, only `deleted` counts. */
+/** The record of one put or delete. For a delete, only `deleted` is meaningful. */
 export interface KeyVersion {
   readonly deleted: boolean;
   readonly createRevision: number;
@@ -81,7 +80,7 @@ export function headBounds({ start, end }: KeySpan): RowBounds {
   return { gte: prefixed(headPrefix, start), lt: end ? prefixed(headPrefix, end) : Uint8Array.of(headPrefix + 1) };
 }
 
-/** The escaped key, two zeros, and the distance to the last possible revision, so that newer versions come first. */
+/** The escaped key, two zero bytes, and the inverted revision, so that newer versions sort first. */
 export function versionKey(key: Uint8Array, revision: number): Uint8Array {
   const rowKey = prefixed(versionPrefix, escaped(key), 2 + revisionBytes);
   const at = rowKey.length - revisionBytes;
@@ -110,7 +109,7 @@ export function versionBounds({ start, end }: KeySpan): RowBounds {
 
 /** The key's versions up to this revision. */
 export function versionsUpTo(key: Uint8Array, revision: number): RowBounds {
-  // No revision is 0, so this bound lies after all of them.
+  // No revision is 0, so this bound sorts after all of them.
   return { gte: versionKey(key, revision), lt: versionKey(key, 0) };
 }
 
@@ -208,7 +207,7 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
   if (end < fieldsBytes || bytes.readUInt32LE(end) !== crc32(bytes.subarray(0, end), crc32(rowKey))) {
     throw damaged('row');
   }
-  if (bytes[0] !== format) throw new CairnError('corrupt', `the metadata holds a row of format ${bytes[0]}`);
+  if (bytes[0] !== format) throw new CairnError('corrupt', `a metadata row has unknown format ${bytes[0]}`);
   return {
     deleted: (bytes[1]! & deletedFlag) !== 0,
     a: readUint64(bytes, 2),
@@ -218,15 +217,15 @@ function decode(rowKey: Uint8Array, row: Uint8Array): Required<Fields> {
   };
 }
 
-/** The key with 0xff after each zero: this sorts like the key, and two zeros end it. */
+/** Escapes each zero byte as 0x00 0xff. This preserves the order, and lets two zeros terminate the key. */
 function escaped(key: Uint8Array): Uint8Array {
   if (!key.includes(0)) return key;
   return Uint8Array.from([...key].flatMap((byte) => (byte === 0 ? [0, 0xff] : [byte])));
 }
 
-/** From Node's pool, where LevelDB finds it as it lies. The caller fills the `room` behind the key. */
-function prefixed(prefix: number, key: Uint8Array, room = 0): Buffer {
-  const rowKey = Buffer.allocUnsafe(1 + key.length + room);
+/** Allocates from Node's pool, which LevelDB reads without a copy. The caller fills the `suffixBytes` after the key. */
+function prefixed(prefix: number, key: Uint8Array, suffixBytes = 0): Buffer {
+  const rowKey = Buffer.allocUnsafe(1 + key.length + suffixBytes);
   rowKey[0] = prefix;
   rowKey.set(key, 1);
   return rowKey;

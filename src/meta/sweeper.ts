@@ -1,7 +1,6 @@
-// Frees what compaction has made superfluous, in the background and in small steps, so that nothing waits for it. The
-// changes of a forgotten revision name the versions that they made superfluous: the one that each change replaced and, for
-// a deletion, the mark of the deletion itself. A row of its own says how far the sweeper has come. Steps become durable in
-// order: the older versions of a deleted key must not come back when a later step has removed the mark of its deletion.
+// Deletes compacted versions in the background, in small steps. The change rows of a compacted revision identify what
+// is obsolete: the version that each change replaced and, for a delete, its tombstone. A row records the progress.
+// Steps must become durable in order, or removing a tombstone could resurrect older versions of its key.
 
 import { limits } from '../base/limits.js';
 import { rowsIn } from './read-rows.js';
@@ -26,11 +25,11 @@ export class Sweeper {
     this.#db = db;
   }
 
-  /** Frees what was superfluous at this revision. The compaction must be durable. */
+  /** Deletes what is obsolete as of this revision. The compaction must be durable. */
   sweepTo(revision: number): void {
     if (revision <= this.#target || this.#isStopped) return;
     this.#target = revision;
-    // The database itself reports a failed write. The rest is swept with the next change of the state, or after the next start.
+    // The database reports a failed write itself. Sweeping resumes on the next state change or restart.
     this.#running ??= this.#sweep()
       .catch(() => {
         this.#target = 0;
@@ -40,7 +39,7 @@ export class Sweeper {
       });
   }
 
-  /** Resolves when no step is under way. */
+  /** Resolves when no step is in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#running;
@@ -55,21 +54,21 @@ export class Sweeper {
   /** Returns the revision up to which everything has been swept. */
   async #step(swept: number, target: number): Promise<number> {
     const rows: Row[] = [];
-    for await (const some of rowsIn(this.#db, changeBounds(swept + 1, target + 1), false)) {
-      rows.push(...some);
+    for await (const batch of rowsIn(this.#db, changeBounds(swept + 1, target + 1), false)) {
+      rows.push(...batch);
       if (rows.length >= limits.indexStepRowsMax) break;
     }
     const isLast = rows.length < limits.indexStepRowsMax;
     // The last revision of the step may have more changes.
     const reached = isLast ? target : revisionOfChange(rows.at(-1)![0]) - 1;
-    const doomed = rows.flatMap(superfluous).map((key): RowChange => ({ key, value: undefined }));
+    const doomed = rows.flatMap(obsoleteRows).map((key): RowChange => ({ key, value: undefined }));
     await this.#db.write([...doomed, { key: sweptKey, value: encodeSwept(reached) }]);
     return reached;
   }
 }
 
-/** Keys of the rows that are never read once the change itself is forgotten, including the change's own row. */
-function superfluous([rowKey, row]: Row): Uint8Array[] {
+/** The keys of the rows that become obsolete when this change is compacted, including the change row itself. */
+function obsoleteRows([rowKey, row]: Row): Uint8Array[] {
   const { key, previous, deleted } = decodeChange(rowKey, row);
   const doomed = [rowKey];
   if (previous > 0) doomed.push(versionKey(key, previous));

@@ -1,4 +1,4 @@
-// Makes many changes, in order, with as few transactions as possible.
+// Writes a sequence of operations in order, batched into as few transactions as possible.
 
 import { limits } from '../base/limits.js';
 import type { KvStore, Operation } from './kv.js';

@@ -1,5 +1,5 @@
-// A watch of a state on this machine: it reads the changes in order, and waits for more when there are none. It holds
-// no queue, so a slow watcher costs nothing. A watcher so slow that compaction overtakes it fails with `out_of_range`.
+// A watch on the local state. It pulls changes from the history and waits when there are none. It has no queue, so a
+// slow watcher costs no memory; one that compaction overtakes fails with `out_of_range`.
 
 import { CairnError } from '../base/errors.js';
 import { spanOf } from './keys.js';
@@ -23,7 +23,7 @@ export async function* watchState(
   try {
     for (let next = from; ; ) {
       refuseWhenOver();
-      state.refuseForgotten(next);
+      state.refuseCompacted(next);
       if (next > state.revision) {
         await new Promise<void>((resolve) => {
           wake = resolve;

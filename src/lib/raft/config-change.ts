@@ -1,13 +1,13 @@
-// Changes of the group's configuration. A simple change adds or removes one voter. More than one goes
-// through a joint configuration, entered by one entry and left by another. A change is checked when
-// it is proposed and takes effect when its entry is applied; the leader allows only one at a time.
+// Configuration changes. A simple change adds or removes one voter. A change of several voters uses joint consensus,
+// entered by one entry and left by another. A change is validated when proposed and takes effect when applied; the
+// leader allows only one at a time.
 
 import { CairnError } from '../../base/errors.js';
 import type { Configuration } from './configuration.js';
 import { isJoint } from './configuration.js';
 import type { NodeId } from './node-id.js';
 
-/** `update` does not change the configuration; it carries the host's news about a member, such as an address. */
+/** `update` leaves the configuration unchanged. It carries host data about a member, such as a new address. */
 export type MemberChangeType = 'voter' | 'learner' | 'remove' | 'update';
 
 export interface MemberChange {
@@ -18,7 +18,7 @@ export interface MemberChange {
 /** An empty list leaves the joint configuration. */
 export interface ConfigChange {
   readonly changes: readonly MemberChange[];
-  /** Data of the host's own, passed through unchanged. */
+  /** Opaque data for the host. */
   readonly context: string;
 }
 
@@ -28,7 +28,7 @@ export type ChangedConfiguration =
   | { readonly configuration: Configuration; readonly refused?: undefined }
   | { readonly configuration?: undefined; readonly refused: ConfigRefusal };
 
-/** The configuration after an applied entry; joint if the change requires it. */
+/** Returns the configuration after applying the change; joint if the change requires it. */
 export function applyConfigChange(configuration: Configuration, change: ConfigChange): ChangedConfiguration {
   if (change.changes.length === 0) return leaveJoint(configuration);
   const simple = simpleChange(configuration, change.changes);
@@ -47,7 +47,7 @@ export function simpleChange(configuration: Configuration, changes: readonly Mem
   return came + went > 1 ? { refused: 'needs_joint' } : { configuration: configurationOf(draft) };
 }
 
-/** Any change; the voters from before go on voting beside the new ones. */
+/** Enters joint consensus, in which the old voters vote alongside the new ones. Allows any change. */
 export function enterJoint(configuration: Configuration, changes: readonly MemberChange[]): ChangedConfiguration {
   if (isJoint(configuration)) return { refused: 'already_joint' };
   if (configuration.voters.length === 0) return { refused: 'no_voters_before' };
@@ -110,7 +110,7 @@ function change(draft: Draft, changes: readonly MemberChange[]): void {
   }
 }
 
-/** An entry's data. It is JSON because such entries are rare and should be readable in a dump. */
+/** Encodes as JSON, because such entries are rare and should be readable in a dump. */
 export function encodeConfigChange({ changes, context }: ConfigChange): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ changes: changes.map(({ type, id }) => [type, id]), context }));
 }
@@ -130,6 +130,6 @@ export function decodeConfigChange(data: Uint8Array): ConfigChange {
     if (typeof decoded.context !== 'string') throw new Error('bad context');
     return { changes, context: decoded.context };
   } catch (cause) {
-    throw new CairnError('corrupt', 'not a change of members', { cause });
+    throw new CairnError('corrupt', 'invalid configuration change', { cause });
   }
 }

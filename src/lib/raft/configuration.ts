@@ -1,12 +1,12 @@
-// Who belongs to the group. While a change of several voters is under way, the configuration is joint: `outgoing` holds
-// the voters from before, and every decision needs a majority of both lists. All lists are sorted, without repetitions.
-// A node is in `learnersNext` while it still votes in `outgoing` and becomes a learner at the end of the change.
+// The membership of a Raft group. During a change of several voters the configuration is joint: `outgoing` holds the
+// old voters, and every decision needs a majority of both sets. A node in `learnersNext` still votes in `outgoing`, and
+// becomes a learner when the change ends. All lists are sorted and free of duplicates.
 
 import type { NodeId } from './node-id.js';
 
 export interface Configuration {
   readonly voters: readonly NodeId[];
-  /** The voters from before; empty unless joint. */
+  /** The old voters; empty unless the configuration is joint. */
   readonly outgoing: readonly NodeId[];
   /** Learners receive the log and have no vote. */
   readonly learners: readonly NodeId[];
@@ -15,7 +15,7 @@ export interface Configuration {
 
 export const emptyConfiguration: Configuration = { voters: [], outgoing: [], learners: [], learnersNext: [] };
 
-/** A group of these voters. */
+/** Returns a configuration with only these voters. */
 export function votersOnly(voters: readonly NodeId[]): Configuration {
   return { ...emptyConfiguration, voters: [...new Set(voters)].sort((a, b) => a - b) };
 }
@@ -28,7 +28,7 @@ export function isVoter(configuration: Configuration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.outgoing.includes(id);
 }
 
-/** Everyone who takes part, each once. */
+/** Returns all voters and learners, without duplicates. */
 export function membersOf(configuration: Configuration): NodeId[] {
   const { voters, outgoing, learners, learnersNext } = configuration;
   return [...new Set([...voters, ...outgoing, ...learners, ...learnersNext])].sort((a, b) => a - b);

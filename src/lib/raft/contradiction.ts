@@ -1,5 +1,6 @@
-// Notices that committed entries were lost. Raft rules that out as long as disks keep what they have acknowledged. It happens when an old
-// copy of a member's disk takes part in electing a leader. Two histories then exist, and the protocol would silently mix them.
+// Detects the loss of committed entries. Raft rules that out as long as disks keep what they acknowledged, but it can
+// happen if a member restored from an old disk image helps to elect a leader. The protocol would then silently mix two
+// histories.
 
 import type { Message } from './message.js';
 import type { RaftState } from './raft-state.js';

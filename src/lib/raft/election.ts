@@ -1,22 +1,22 @@
-// Elections. A node first asks whether it would win (pre-vote), so that a node that was cut off comes back
-// without a new term. A node that hears from a leader does not vote; the leader's check for a quorum relies
-// on that. A candidate counts its own vote, and asks for others, only when its vote and its log are durable.
+// Leader election with PreVote: a node first checks that it could win, so that a partitioned node rejoins without
+// raising the term. A node that hears from a leader does not vote, which CheckQuorum relies on. A candidate requests
+// votes, and counts its own, only once its vote and log are durable.
 
 import { membersOf } from './configuration.js';
 import { becomeLeader } from './leader.js';
 import type { VoteRequest, VoteResponse } from './message.js';
-import { type NodeId, nobody } from './node-id.js';
+import { type NodeId, noNode } from './node-id.js';
 import { quorumVote } from './quorum.js';
 import type { CandidateRole, RaftState } from './raft-state.js';
 
 export type CampaignKind = 'pre-vote' | 'vote' | 'transfer';
 
-/** Begins an election, if this node may be elected. */
+/** Starts an election, if this node is eligible. */
 export function campaign(state: RaftState, kind: CampaignKind): void {
   if (kind === 'pre-vote') state.restartElectionTimer();
   else state.restartVoteTimer();
   // The leader is forgotten even if this node may not stand for election.
-  if (state.role.name !== 'leader') state.leader = nobody;
+  if (state.role.name !== 'leader') state.leader = noNode;
   if (state.role.name === 'leader' || !state.isVoter || state.isDiskStalled || hasUnappliedConfig(state)) return;
   const candidate: CandidateRole = { name: 'candidate', pre: kind === 'pre-vote', votes: new Map() };
   state.role = candidate;
@@ -40,21 +40,21 @@ function committed({ log }: RaftState): { readonly commit: number; readonly comm
 }
 
 /**
- * What is committed stays committed, whichever node reports it. A node that learns during an
- * election that a change of members is committed applies the change before it is a candidate
- * again. Otherwise the only node that could win might never learn that it may stand (etcd #12359).
+ * Adopts the commit index from a vote message: what is committed stays committed, whichever node reports it. A
+ * candidate that learns of a committed configuration change applies it before it campaigns again. Otherwise the only
+ * node that could win might never learn that it is a voter (etcd #12359).
  */
 function learnCommit(state: RaftState, { commit, commitTerm }: VoteRequest | VoteResponse): void {
-  // A leader commits by its own count alone.
+  // A leader advances its commit index only by counting its own quorum.
   if (state.role.name === 'leader') return;
   if (commit <= state.log.commit || !state.log.matches(commit, commitTerm)) return;
   state.log.commitTo(commit);
-  if (state.role.name === 'candidate' && hasUnappliedConfig(state)) state.becomeFollower(state.term, nobody);
+  if (state.role.name === 'candidate' && hasUnappliedConfig(state)) state.becomeFollower(state.term, noNode);
 }
 
 /**
- * A committed change of members takes effect when it is applied; until then this node does
- * not know whose votes count. A snapshot that is being installed may contain such a change.
+ * A committed configuration change takes effect when applied; until then this node does not know whose votes count. A
+ * snapshot that is being installed may contain such a change.
  */
 function hasUnappliedConfig({ log }: RaftState): boolean {
   if (log.applied < log.baseIndex) return true;
@@ -70,20 +70,22 @@ export function tickElection(state: RaftState): void {
 
 /** Whether this node heard from a leader so recently that it must not help to elect another. */
 export function hasLeaderLease(state: RaftState): boolean {
-  return state.leader !== nobody && state.electionElapsed < state.options.electionTicks;
+  return state.leader !== noNode && state.electionElapsed < state.options.electionTicks;
 }
 
-/** Answers a vote request of this term, or a pre-vote request of a later one. Learners vote, too: they may be voters by now. */
-export function answerVote(state: RaftState, request: VoteRequest): void {
+/**
+ * Handles a vote request of this term, or a pre-vote of a later one. Learners vote too: they may have been promoted.
+ */
+export function handleVoteRequest(state: RaftState, request: VoteRequest): void {
   const { from, term, pre } = request;
   learnCommit(state, request);
-  const isFree = state.vote === from || (state.vote === nobody && state.leader === nobody);
+  const isFree = state.vote === from || (state.vote === noNode && state.leader === noNode);
   const mayVote = isFree || (pre && term > state.term);
   const granted = mayVote && state.log.isUpToDate(request.lastIndex, request.lastTerm);
   if (pre) {
-    // A pre-vote promises nothing. A positive answer repeats the candidate's term, a negative one carries this node's.
-    const answerTerm = granted ? term : state.term;
-    state.send({ type: 'vote-response', to: from, term: answerTerm, pre, granted, ...committed(state) });
+    // A pre-vote is not binding. A grant echoes the candidate's term; a rejection carries this node's.
+    const responseTerm = granted ? term : state.term;
+    state.send({ type: 'vote-response', to: from, term: responseTerm, pre, granted, ...committed(state) });
     return;
   }
   if (granted) {
@@ -93,13 +95,13 @@ export function answerVote(state: RaftState, request: VoteRequest): void {
   state.sendWhenDurable({ type: 'vote-response', to: from, pre, granted, ...committed(state) });
 }
 
-/** Answers a pre-vote request of an older term, so that the candidate learns of the newer one. */
+/** Rejects a pre-vote request of an older term, so that the candidate learns the newer one. */
 export function refuseVote(state: RaftState, to: NodeId): void {
   state.send({ type: 'vote-response', to, pre: true, granted: false, ...committed(state) });
 }
 
-/** Counts a vote for this candidate, or an answer to its pre-vote request. */
-export function takeVote(state: RaftState, response: VoteResponse): void {
+/** Handles a vote or pre-vote response. */
+export function handleVoteResponse(state: RaftState, response: VoteResponse): void {
   learnCommit(state, response);
   const { role } = state;
   if (role.name !== 'candidate' || role.pre !== response.pre) return;
@@ -110,7 +112,7 @@ function countVote(state: RaftState, candidate: CandidateRole, from: NodeId, gra
   if (!candidate.votes.has(from)) candidate.votes.set(from, granted);
   const result = quorumVote(state.configuration, (id) => candidate.votes.get(id));
   if (result === 'lost') {
-    state.becomeFollower(state.term, nobody);
+    state.becomeFollower(state.term, noNode);
     if (!candidate.pre) state.restartVoteTimer();
   } else if (result === 'won' && candidate.pre) campaign(state, 'vote');
   else if (result === 'won') becomeLeader(state);

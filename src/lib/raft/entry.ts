@@ -1,10 +1,10 @@
-// What the log is made of. Indexes and terms are whole numbers that begin at 1; 0 stands for "before the first".
+// Log entries and persistent state. Indexes and terms start at 1; 0 means "before the first".
 
 import type { Configuration } from './configuration.js';
 import type { NodeId } from './node-id.js';
 
 /**
- * `noop` opens a leader's term, `command` is the state machine's, `config` changes who belongs to the group, `version`
+ * `noop` opens a leader's term, `command` is for the state machine, `config` changes the membership, and `version`
  * raises the cluster version.
  */
 export type EntryKind = 'noop' | 'command' | 'config' | 'version';
@@ -13,25 +13,24 @@ export interface Entry {
   readonly index: number;
   readonly term: number;
   readonly kind: EntryKind;
-  /** The cluster version from which on nodes understand this entry's data. No leader appends the entry before that version. */
+  /** The cluster version needed to understand the data. A leader does not append the entry before that version. */
   readonly version: number;
   readonly data: Uint8Array;
 }
 
-/** What a node must not forget. It is written in one atomic batch with the entries that are due at the same time. */
+/** The state that a node must persist. It is written atomically with the entries of the same batch. */
 export interface HardState {
   readonly term: number;
-  /** The node that got this node's vote in this term, or `nobody`. */
+  /** The node that this node voted for in this term, or `noNode`. */
   readonly vote: NodeId;
   /**
-   * Entries up to here were known to be committed. A new commit index alone causes no
-   * write, except after a change of members, but every batch contains it: a node whose
-   * log holds a change of members must remember that the change before it was committed.
+   * The known commit index. Every batch includes it, but it triggers a write by itself only after a configuration
+   * change: a node whose log holds a configuration change must remember that the previous one was committed.
    */
   readonly commit: number;
 }
 
-/** The group's state after the entry at `index`. It is kept with the applied state, and heads a snapshot. */
+/** The group's state after the entry at `index`. It is stored with the applied state and in a snapshot's header. */
 export interface GroupState {
   readonly index: number;
   readonly term: number;
@@ -39,7 +38,7 @@ export interface GroupState {
   readonly clusterVersion: number;
 }
 
-/** What an entry takes beside its data, in memory and on the wire, roughly. */
+/** Approximate overhead per entry, in memory and on the wire. */
 const entryOverheadBytes = 32;
 
 export function entryBytes(entry: Entry): number {

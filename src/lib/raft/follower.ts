@@ -1,11 +1,11 @@
-// What a leader may ask of any other node: to take entries, to commit, to replace the
-// log by a snapshot. Heartbeats go through the same `step` as every other message.
+// The follower's handling of a leader's messages: appends, heartbeats and snapshots. Heartbeats go through the same
+// `step` as every other message.
 
 import type { AppendRequest, Heartbeat, SnapshotOffer } from './message.js';
 import type { RaftState } from './raft-state.js';
 
-/** Takes entries only if both logs share the entry before them. The answer waits until the entries are durable. */
-export function takeEntries(state: RaftState, { from, prevIndex, prevTerm, entries, commit }: AppendRequest): void {
+/** Appends the entries if the log matches at `prevIndex`. The response waits until they are durable. */
+export function handleAppend(state: RaftState, { from, prevIndex, prevTerm, entries, commit }: AppendRequest): void {
   const { log } = state;
   if (prevIndex < log.commit) {
     accept(state, from, log.commit);
@@ -19,7 +19,7 @@ export function takeEntries(state: RaftState, { from, prevIndex, prevTerm, entri
   }
   log.merge(entries);
   const last = prevIndex + entries.length;
-  // This message shows only entries up to `last` to be the leader's; later ones may come from another leader.
+  // Only entries up to `last` are known to match the leader's; later ones may be from another leader.
   log.commitTo(Math.max(log.commit, Math.min(commit, last)));
   accept(state, from, last);
 }
@@ -28,13 +28,13 @@ function accept(state: RaftState, to: number, index: number): void {
   state.sendWhenDurable({ type: 'append-response', to, rejected: false, index, hintIndex: 0, hintTerm: 0 });
 }
 
-/** The leader commits here no more than it knows this node to hold. */
-export function takeHeartbeat(state: RaftState, { from, commit, round }: Heartbeat): void {
+/** The leader caps a heartbeat's commit index at this follower's match index. */
+export function handleHeartbeat(state: RaftState, { from, commit, round }: Heartbeat): void {
   const { log } = state;
   if (commit <= log.lastIndex) {
     log.commitTo(Math.max(log.commit, commit));
   } else {
-    // This node has lost entries that it had acknowledged: its disk is an old copy. The rejection makes the leader send them again.
+    // This node has lost acknowledged entries, so its disk is an old copy. The rejection makes the leader resend them.
     const hint = { hintIndex: log.lastIndex, hintTerm: log.lastTerm };
     state.sendWhenDurable({ type: 'append-response', to: from, rejected: true, index: commit, ...hint });
   }
@@ -47,7 +47,7 @@ export function wantsSnapshot({ log }: RaftState, { snapshot }: SnapshotOffer): 
 }
 
 /** Called when the host has fetched the snapshot. The snapshot replaces the log, unless the log already holds all of it. */
-export function takeSnapshot(state: RaftState, offer: SnapshotOffer): void {
+export function handleSnapshot(state: RaftState, offer: SnapshotOffer): void {
   const { from, snapshot } = offer;
   if (wantsSnapshot(state, offer)) state.restore(snapshot);
   else if (snapshot.index > state.log.commit) state.log.commitTo(snapshot.index);

@@ -1,11 +1,11 @@
-// The leader: takes office, replicates its log, checks that a quorum still answers, hands over.
-// It steps down when no quorum has answered for an election timeout, or when its own disk has
-// not: a leader that sends heartbeats while its disk hangs would hold up the whole group.
+// The leader: starts its term, replicates its log, runs CheckQuorum and transfers leadership. It steps down if no
+// quorum has responded for an election timeout, or if its own disk has stalled that long: a leader that sends
+// heartbeats while its disk hangs would block the whole group.
 
 import { encodeConfigChange } from './config-change.js';
 import { isJoint, isVoter } from './configuration.js';
 import type { AppendResponse, HeartbeatResponse, Message } from './message.js';
-import { type NodeId, nobody } from './node-id.js';
+import { type NodeId, noNode } from './node-id.js';
 import { followConfiguration } from './progress.js';
 import { quorumVote } from './quorum.js';
 import type { LeaderRole, RaftState } from './raft-state.js';
@@ -13,25 +13,25 @@ import { beginRound, finishRound, requestRead, sendHeartbeats } from './read-ind
 import {
   advanceCommit,
   appendOwn,
+  broadcastAppend,
   sendAppend,
   sendAppends,
-  sendNews,
-  sendQuestion,
+  sendEmptyAppend,
   tickSnapshots,
 } from './replication.js';
 
-/** Makes this node the leader. It first appends an entry of the new term, so that the entries before it can be committed. */
+/** Makes this node the leader, and appends a no-op of the new term so that earlier entries can be committed. */
 export function becomeLeader(state: RaftState): void {
   const leader: LeaderRole = {
     name: 'leader',
     progress: new Map(),
-    // Any entry that is not applied yet may be a change of members or version.
+    // Any unapplied entry may be a configuration or version change.
     pendingConfigIndex: state.log.lastIndex,
     transfer: undefined,
     waitingReads: [],
     round: undefined,
     roundsBegun: 0,
-    hasNews: false,
+    needsBroadcast: false,
     snapshot: undefined,
   };
   followConfiguration(leader.progress, state.configuration, state.log.lastIndex);
@@ -50,13 +50,13 @@ export function becomeLeader(state: RaftState): void {
 export function tickLeader(state: RaftState, leader: LeaderRole): void {
   const { electionTicks, heartbeatTicks } = state.options;
   if (state.isDiskStalled) {
-    state.becomeFollower(state.term, nobody);
+    state.becomeFollower(state.term, noNode);
     return;
   }
   if (++state.electionElapsed >= electionTicks) {
     state.electionElapsed = 0;
-    if (!hearsQuorum(state, leader)) {
-      state.becomeFollower(state.term, nobody);
+    if (!checkQuorum(state, leader)) {
+      state.becomeFollower(state.term, noNode);
       return;
     }
   }
@@ -68,8 +68,8 @@ export function tickLeader(state: RaftState, leader: LeaderRole): void {
   }
 }
 
-/** Whether a quorum has answered since the last call. */
-function hearsQuorum(state: RaftState, leader: LeaderRole): boolean {
+/** CheckQuorum: whether a quorum has responded since the last call. */
+function checkQuorum(state: RaftState, leader: LeaderRole): boolean {
   const heard = quorumVote(
     state.configuration,
     (id) => id === state.id || leader.progress.get(id)?.recentlyActive === true,
@@ -92,7 +92,7 @@ export function stepLeader(state: RaftState, leader: LeaderRole, message: Messag
     else appendAccepted(state, leader, message.from, message.index);
   } else if (message.type === 'heartbeat-response') {
     progress.heard();
-    heartbeatAnswered(state, leader, message);
+    handleHeartbeatResponse(state, leader, message);
   }
 }
 
@@ -110,14 +110,14 @@ function appendRejected(
 function appendAccepted(state: RaftState, leader: LeaderRole, from: NodeId, index: number): void {
   const progress = leader.progress.get(from)!;
   const wasPaused = progress.isPaused(state.options.limits);
-  const isNews = progress.accepted(index);
+  const hasAdvanced = progress.accepted(index);
   if (progress.state === 'probe') {
     progress.becomeReplicate();
   } else if (progress.state === 'snapshot') {
     // The entries after the snapshot must still be in the log; if not, the member is offered another snapshot.
     if (progress.match + 1 <= state.log.baseIndex) return;
     progress.becomeReplicate();
-  } else if (!isNews) {
+  } else if (!hasAdvanced) {
     return;
   }
   if (advanceCommit(state, leader)) beginRound(state, leader);
@@ -127,15 +127,19 @@ function appendAccepted(state: RaftState, leader: LeaderRole, from: NodeId, inde
   handOver(state, leader, from);
 }
 
-function heartbeatAnswered(state: RaftState, leader: LeaderRole, { from, round, versionMax }: HeartbeatResponse): void {
+function handleHeartbeatResponse(
+  state: RaftState,
+  leader: LeaderRole,
+  { from, round, versionMax }: HeartbeatResponse,
+): void {
   const progress = leader.progress.get(from)!;
   progress.versionMax = versionMax;
   progress.round = Math.max(progress.round, round);
-  // A probe, entries on their way or their answers may have been lost: ask again where the logs meet.
+  // A probe, an append or its response may have been lost, so check the follower's log again.
   progress.probeSent = false;
   if (progress.match < state.log.lastIndex) {
     const isFull = progress.state === 'replicate' && progress.isPaused(state.options.limits);
-    if (isFull) sendQuestion(state, leader, from);
+    if (isFull) sendEmptyAppend(state, leader, from);
     else sendAppend(state, leader, from, true);
   }
   finishRound(state, leader);
@@ -147,7 +151,7 @@ export function ownEntriesDurable(state: RaftState, leader: LeaderRole): void {
   if (own?.accepted(state.log.stable) && advanceCommit(state, leader)) beginRound(state, leader);
 }
 
-/** Asks a voter to take over as soon as it has the whole log. Returns false if `to` cannot, or another transfer is under way. */
+/** Asks a voter to take over once it has the whole log. Returns false if `to` cannot, or a transfer is in progress. */
 export function transferLeadership(state: RaftState, leader: LeaderRole, to: NodeId): boolean {
   if (to === state.id || !isVoter(state.configuration, to) || leader.transfer !== undefined) return false;
   leader.transfer = { to, ticks: 0 };
@@ -166,16 +170,16 @@ export function configurationApplied(state: RaftState, leader: LeaderRole): void
   followConfiguration(leader.progress, state.configuration, state.log.lastIndex);
   if (leader.transfer !== undefined && !isVoter(state.configuration, leader.transfer.to)) leader.transfer = undefined;
   if (!state.isVoter) {
-    // A quorum without this node has committed its removal: tell the others, then step down.
-    leader.hasNews = true;
-    sendNews(state, leader);
-    state.becomeFollower(state.term, nobody);
+    // This node's removal is committed: notify the others, then step down.
+    leader.needsBroadcast = true;
+    broadcastAppend(state, leader);
+    state.becomeFollower(state.term, noNode);
     return;
   }
   // The new quorum may be smaller and already reached.
   if (advanceCommit(state, leader)) beginRound(state, leader);
   finishRound(state, leader);
-  leader.hasNews = true;
+  leader.needsBroadcast = true;
 }
 
 /** Leaves a joint configuration as soon as it is in force. Called whenever entries have been applied. */

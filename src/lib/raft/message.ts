@@ -1,6 +1,6 @@
-// The messages between nodes: plain objects, encoded by the host. A message may come twice,
-// late or out of order, or be lost. `term` is the sender's, except in a pre-vote request
-// and a positive answer to it, where it is the term that the candidate would begin.
+// Messages between nodes, as plain objects that the host encodes. They may be lost, duplicated, delayed or reordered.
+// `term` is the sender's term, except in a pre-vote request and its grant, where it is the term that the candidate
+// would start.
 
 import { type Entry, entryBytes, type GroupState } from './entry.js';
 import type { NodeId } from './node-id.js';
@@ -11,14 +11,14 @@ interface Envelope {
   readonly term: number;
 }
 
-/** Asks for a vote, or, with `pre`, whether the vote would be given. `transfer`: the leader itself asked for this election. */
+/** RequestVote, or PreVote if `pre` is set. `transfer` marks an election that the leader itself requested. */
 export interface VoteRequest extends Envelope {
   readonly type: 'vote';
   readonly pre: boolean;
   readonly transfer: boolean;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** What the sender knows to be committed. A voter that lacks only this knowledge may be the only one that can be elected. */
+  /** The sender's commit index. A voter that lacks only this may be the only one that can be elected. */
   readonly commit: number;
   readonly commitTerm: number;
 }
@@ -40,8 +40,8 @@ export interface AppendRequest extends Envelope {
 }
 
 /**
- * Accepted: everything up to `index` is durable at the follower and the same as the leader's. Rejected: the follower lacks the
- * leader's entry at `index`; the logs can agree at most up to `hintIndex`, where the follower's entry has the term `hintTerm`.
+ * If accepted, the follower's log is durable and matches the leader's up to `index`. If rejected, the follower lacks
+ * the leader's entry at `index`, and the logs can match at most up to `hintIndex`, where its term is `hintTerm`.
  */
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response';
@@ -51,7 +51,7 @@ export interface AppendResponse extends Envelope {
   readonly hintTerm: number;
 }
 
-/** `round` numbers the leader's question "am I still the leader?"; the answer repeats it. */
+/** `round` identifies a ReadIndex round of leadership confirmation. The response echoes it. */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: number;
@@ -61,28 +61,30 @@ export interface Heartbeat extends Envelope {
 export interface HeartbeatResponse extends Envelope {
   readonly type: 'heartbeat-response';
   readonly round: number;
-  /** The newest version of entries that the answering node understands. */
+  /** The newest entry version that the responding node understands. */
   readonly versionMax: number;
 }
 
-/** Offers a snapshot to a member whose next entries are gone. The receiving host fetches it before it steps this message. */
+/**
+ * Offers a snapshot to a follower whose next entries are compacted. Its host fetches it before stepping the message.
+ */
 export interface SnapshotOffer extends Envelope {
   readonly type: 'snapshot';
   readonly snapshot: GroupState;
 }
 
-/** The leader hands over: the receiver begins an election at once. */
+/** Leadership transfer: the receiver starts an election immediately. */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeout-now';
 }
 
-/** A follower asks up to which index the log must be applied for a read that begins now. */
+/** A follower requests the index that it must have applied to serve a read that starts now. */
 export interface ReadIndexRequest extends Envelope {
   readonly type: 'read-index';
   readonly context: number;
 }
 
-/** `index` is 0 if the read was refused; the follower asks again. */
+/** `index` is 0 if the request was refused; the follower retries. */
 export interface ReadIndexResponse extends Envelope {
   readonly type: 'read-index-response';
   readonly context: number;
@@ -101,10 +103,10 @@ export type Message =
   | ReadIndexRequest
   | ReadIndexResponse;
 
-/** What a message takes beside its entries, roughly. */
+/** Approximate size of a message without its entries. */
 const messageOverheadBytes = 64;
 
-/** The bytes that a message takes, roughly, and never far too few. Queues of messages are bounded by this. */
+/** Estimates a message's size, for bounding queues. Never a large underestimate. */
 export function messageBytes(message: Message): number {
   let bytes = messageOverheadBytes;
   if (message.type === 'append') for (const entry of message.entries) bytes += entryBytes(entry);

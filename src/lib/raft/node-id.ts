@@ -1,7 +1,7 @@
-// A node's id is a whole number from 1. It is never given to another node, nor to the
-// same node with an empty disk, because the other nodes remember what this id promised.
+// A node id is a positive integer. It must never be reused, not even by the same node with an empty disk, because other
+// nodes rely on the votes and acknowledgements given under it.
 
 export type NodeId = number;
 
-/** Stands for "no node" where a node's id is expected. */
-export const nobody: NodeId = 0;
+/** The id that means "no node" (`None` in etcd). */
+export const noNode: NodeId = 0;

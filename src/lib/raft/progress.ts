@@ -1,8 +1,8 @@
-// What a leader knows of one member's log, and how much may be on the way to it.
+// A leader's view of one follower's log, and flow control for it. The states are etcd's:
 //
-//   probe      where the logs meet is not known: one message at a time
-//   replicate  messages are sent ahead of their answers, up to a number and a number of bytes
-//   snapshot   the member needs entries that are gone: nothing is sent until it has a snapshot
+//   probe      the match index is unknown: one message at a time
+//   replicate  appends are pipelined, up to a limit of messages and bytes
+//   snapshot   the follower needs compacted entries: nothing is sent until it has a snapshot
 
 import type { Configuration } from './configuration.js';
 import { membersOf } from './configuration.js';
@@ -17,25 +17,25 @@ interface InflightLimits {
 
 export class Progress {
   state: ProgressState = 'probe';
-  /** The member holds everything up to here durably. Always below `next`. */
+  /** The follower's log is durable and matches up to this index. Always below `next`. */
   match = 0;
-  /** The first entry to send next. */
+  /** The index of the next entry to send. */
   next: number;
   /** Index of the offered snapshot. Only used in state `snapshot`. */
   pendingSnapshot = 0;
   /** Ticks since the snapshot was offered. */
   snapshotTicks = 0;
-  /** Ticks since the member last answered, while a snapshot is offered to it. */
+  /** Ticks since the follower last responded, while a snapshot is offered to it. */
   silentTicks = 0;
-  /** The member has answered since the last check for a quorum. */
+  /** Whether the follower has responded since the last CheckQuorum. */
   recentlyActive = false;
-  /** The last question "am I still the leader?" that the member answered. */
+  /** The latest ReadIndex round that the follower has acknowledged. */
   round = 0;
-  /** The newest version of entries that the member understands; 0 until it has said so. */
+  /** The newest entry version that the follower understands; 0 until it has reported one. */
   versionMax = 0;
-  /** A probe is on its way. */
+  /** Whether a probe is in flight. */
   probeSent = false;
-  /** Last index and bytes of each message on its way, in order. Only used in state `replicate`. */
+  /** Last index and size of each in-flight append, in order. Only used in state `replicate`. */
   readonly #inflights: { readonly last: number; readonly bytes: number }[] = [];
   #inflightBytes = 0;
 
@@ -67,20 +67,20 @@ export class Progress {
     this.#inflightBytes = 0;
   }
 
-  /** The member has answered something. */
+  /** Records any response from the follower. */
   heard(): void {
     this.recentlyActive = true;
     this.silentTicks = 0;
   }
 
-  /** Whether entries have to wait. */
+  /** Whether flow control blocks further appends. */
   isPaused(limits: InflightLimits): boolean {
     if (this.state === 'probe') return this.probeSent;
     if (this.state === 'snapshot') return true;
     return this.#inflights.length >= limits.inflightMessagesMax || this.#inflightBytes >= limits.inflightBytesMax;
   }
 
-  /** Entries up to `last` are on their way. */
+  /** Records that entries up to `last` were sent. */
   sent(last: number, bytes: number): void {
     if (this.state === 'replicate') {
       this.next = last + 1;
@@ -91,7 +91,7 @@ export class Progress {
     }
   }
 
-  /** The member holds everything up to `index`. Returns false if that was already known. */
+  /** Records an acknowledgement up to `index`. Returns false if it is nothing new. */
   accepted(index: number): boolean {
     while (this.#inflights.length > 0 && this.#inflights[0]!.last <= index) {
       this.#inflightBytes -= this.#inflights.shift()!.bytes;
@@ -104,8 +104,8 @@ export class Progress {
   }
 
   /**
-   * Takes a rejection of the entry at `index` by a member whose log matches at most up to `memberHint`. Returns whether that means that
-   * the member has lost entries which it had acknowledged. Then it is probed again, from `hint` down.
+   * Checks whether a rejection at `index`, by a follower whose log matches at most up to `memberHint`, shows that it
+   * has lost acknowledged entries. If so, restarts probing from `hint` and returns true.
    */
   lost(index: number, memberHint: number, hint: number): boolean {
     if (index < this.match || memberHint >= this.match) return false;
@@ -115,7 +115,7 @@ export class Progress {
     return true;
   }
 
-  /** The member lacks the entry at `index`, and shares at most those up to `hint`. Returns false if the answer is outdated. */
+  /** Records a rejection at `index`, where the logs match at most up to `hint`. Returns false if it is stale. */
   rejected(index: number, hint: number): boolean {
     if (this.state === 'snapshot') return false;
     if (this.state === 'replicate') {

@@ -1,6 +1,5 @@
-// The proposals of this node that are not applied yet, each with its callback. Only the entry
-// that is applied at a proposal's index decides the proposal's outcome. A proposal that has
-// left this node's log may still be committed: another node may hold it and become the leader.
+// This node's pending proposals and their callbacks. Only the entry applied at a proposal's index decides its outcome.
+// A proposal that was truncated from this node's log may still commit: another node may hold it and become leader.
 
 import type { ProposalOutcome } from './driver-deps.js';
 import type { Entry } from './entry.js';
@@ -16,7 +15,7 @@ export class Proposals<Result> {
   readonly #waiting = new Map<number, Waiting<Result>[]>();
   size = 0;
 
-  /** The log took a proposal at `index`. If it still waits at tick `until`, its outcome is `unknown`. */
+  /** Registers a proposal appended at `index`. If it is still pending at tick `until`, its outcome is `unknown`. */
   add(index: number, term: number, until: number, done: (outcome: ProposalOutcome<Result>) => void): void {
     const waiting = { term, until, done };
     this.size++;
@@ -25,21 +24,21 @@ export class Proposals<Result> {
     else others.push(waiting);
   }
 
-  /** These entries are committed and their results are certain, but not applied yet. Only commands are answered this early. */
+  /** Reports committed entries whose results are certain but not yet applied. Only commands complete this early. */
   known(entries: readonly Entry[], results: readonly Result[]): void {
     entries.forEach((entry, at) => {
-      if (entry.kind === 'command') this.#tell(entry, results[at]!);
+      if (entry.kind === 'command') this.#complete(entry, results[at]!);
     });
   }
 
-  /** These entries have been applied, with these results. */
+  /** Reports applied entries and their results. */
   applied(entries: readonly Entry[], results: readonly Result[]): void {
     entries.forEach((entry, at) => {
-      this.#tell(entry, results[at]!);
+      this.#complete(entry, results[at]!);
     });
   }
 
-  #tell({ index, term }: Entry, result: Result): void {
+  #complete({ index, term }: Entry, result: Result): void {
     for (const waiting of this.#take(index)) {
       if (waiting.term === term) waiting.done({ kind: 'applied', index, result });
       else waiting.done({ kind: 'superseded' });

@@ -1,5 +1,5 @@
-// The arithmetic of majorities. A joint configuration decides when both of its halves do. An empty
-// half agrees to everything at once, so a configuration that is not joint needs no case of its own.
+// Quorum arithmetic. A joint configuration needs a majority of both halves. An empty half agrees to everything, so a
+// non-joint configuration needs no special case.
 
 import type { Configuration } from './configuration.js';
 import type { NodeId } from './node-id.js';
@@ -13,7 +13,7 @@ export function majorityIndex(voters: readonly NodeId[], indexOf: (id: NodeId) =
   return reached[Math.floor(voters.length / 2)]!;
 }
 
-/** The result of the votes so far. `voteOf` returns undefined for a voter that has not answered. */
+/** Tallies the votes so far. `voteOf` returns undefined for a voter that has not responded. */
 export function majorityVote(voters: readonly NodeId[], voteOf: (id: NodeId) => boolean | undefined): VoteResult {
   if (voters.length === 0) return 'won';
   const needed = Math.floor(voters.length / 2) + 1;

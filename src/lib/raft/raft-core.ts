@@ -1,17 +1,25 @@
-// One node of a Raft group, without a clock, disk, network or randomness of its own. The host calls `tick` at a steady
-// pace, `step` for every message, and `propose`, `readIndex` and the like for its clients. After any of these it calls
-// `ready` for what is to be done: messages to send, one batch to write, entries to apply, answers to reads. It reports
-// back with `written` and `applied`. `ready` hands out no message that promises what the disk has not acknowledged.
+// The Raft state machine of one node, with no clock, disk, network or randomness of its own. The host calls `tick` at a
+// fixed interval, `step` for every message, and `propose`, `readIndex` and so on for its clients. After any of these it
+// calls `ready` for the pending work: messages to send, a batch to write, entries to apply, and read results. It
+// reports completion with `written` and `applied`. `ready` withholds every message that depends on state that is not
+// yet durable.
 //
-// The roles are in files of their own: follower.ts, election.ts, leader.ts with replication.ts and read-index.ts.
+// The roles are in follower.ts, election.ts, and leader.ts with replication.ts and read-index.ts.
 
 import { assert } from '../../base/errors.js';
 import { applyConfigChange, type ConfigChange, encodeConfigChange } from './config-change.js';
 import { isJoint } from './configuration.js';
 import { contradicts } from './contradiction.js';
-import { answerVote, campaign, hasLeaderLease, refuseVote, takeVote, tickElection } from './election.js';
+import {
+  campaign,
+  handleVoteRequest,
+  handleVoteResponse,
+  hasLeaderLease,
+  refuseVote,
+  tickElection,
+} from './election.js';
 import type { Entry, EntryKind, GroupState, HardState } from './entry.js';
-import { takeEntries, takeHeartbeat, takeSnapshot, wantsSnapshot } from './follower.js';
+import { handleAppend, handleHeartbeat, handleSnapshot, wantsSnapshot } from './follower.js';
 import {
   configurationApplied,
   leaveJointWhenApplied,
@@ -21,20 +29,20 @@ import {
   transferLeadership,
 } from './leader.js';
 import type { Message, SnapshotOffer } from './message.js';
-import { type NodeId, nobody } from './node-id.js';
+import { type NodeId, noNode } from './node-id.js';
 import type { ProgressState } from './progress.js';
 import type { RaftOptions, RaftStart } from './raft-options.js';
 import { type LeaderRole, RaftState, type ReadOutcome } from './raft-state.js';
 import { requestRead } from './read-index.js';
-import { appendOwn, sendAppend, sendNews } from './replication.js';
+import { appendOwn, broadcastAppend, sendAppend } from './replication.js';
 
-/** One atomic write: after a crash all of it is there, or none. Writes take effect in the order they were handed out. */
+/** One atomic write. Writes take effect in the order in which they were issued. */
 export interface WriteBatch {
   readonly sequence: number;
   readonly hardState: HardState;
-  /** They replace all stored entries from the index of the first one on. */
+  /** These overwrite the stored log from the first one's index. */
   readonly entries: readonly Entry[];
-  /** If present, the stored log is void and begins after this snapshot, which must be installed before the batch is written. */
+  /** If set, the stored log is discarded and starts after this snapshot, which must be installed first. */
   readonly snapshot?: GroupState;
 }
 
@@ -56,7 +64,7 @@ export interface Ready {
   readonly write: WriteBatch | undefined;
   readonly apply: ApplyBatch | undefined;
   readonly reads: readonly ReadOutcome[];
-  /** A member needs a snapshot, and none is new enough: the host makes one and reports it with `snapshotMade`. */
+  /** A follower needs a snapshot and none is recent enough. The host must take one and call `snapshotMade`. */
   readonly snapshotWanted: boolean;
 }
 
@@ -65,9 +73,9 @@ export type ProposalRefusal =
   | 'transferring'
   | 'too_large'
   | 'overloaded'
-  /** The cluster version does not allow this kind of entry yet, or a member or newcomer does not understand it. */
+  /** The cluster version does not allow this entry yet, or a current or new member does not understand it. */
   | 'version'
-  /** A change of members or version is under way, or this one cannot be made. */
+  /** Another configuration or version change is still pending. */
   | 'config_pending'
   | 'config_invalid';
 
@@ -81,7 +89,7 @@ export interface PeerStatus {
   readonly match: number;
   readonly next: number;
   readonly isActive: boolean;
-  /** The newest version of entries that the member understands; 0 until it has said so. */
+  /** The newest entry version that the member understands; 0 until it has reported one. */
   readonly versionMax: number;
 }
 
@@ -90,7 +98,7 @@ export interface RaftStatus {
   readonly role: 'follower' | 'candidate' | 'leader';
   readonly term: number;
   readonly vote: NodeId;
-  /** `nobody` if the leader is not known. */
+  /** `noNode` if the leader is unknown. */
   readonly leader: NodeId;
   readonly commit: number;
   readonly applied: number;
@@ -107,7 +115,7 @@ export class RaftCore {
   readonly #state: RaftState;
 
   constructor(options: RaftOptions, start: RaftStart) {
-    assert(options.id > nobody, 'a node has an id');
+    assert(options.id > noNode, 'a node has an id');
     assert(options.electionTicks > options.heartbeatTicks, 'an election timeout is longer than a heartbeat');
     this.#state = new RaftState(options, start);
   }
@@ -122,14 +130,14 @@ export class RaftCore {
   /** Takes a message from another node. The host first fetches the snapshot of an offer that `wantsSnapshot` accepts. */
   step(message: Message): void {
     const state = this.#state;
-    assert(message.to === state.id, 'a message goes to whom it is addressed');
+    assert(message.to === state.id, 'a message is stepped by its addressee');
     if (message.term > state.term && !this.#stepNewerTerm(message)) return;
     if (message.term < state.term) {
       this.#stepOlderTerm(message);
       return;
     }
     this.#stepThisTerm(message);
-    this.#stepOwnAnswers();
+    this.#stepSelfMessages();
   }
 
   /** Returns true if the message still has to be handled. */
@@ -138,22 +146,22 @@ export class RaftCore {
     if (message.type === 'vote') {
       if (!message.transfer && hasLeaderLease(state)) return false;
       if (message.pre) {
-        answerVote(state, message);
+        handleVoteRequest(state, message);
         return false;
       }
     }
     if (message.type === 'vote-response' && message.pre && message.granted) {
-      // An answer to this node's own pre-vote request.
-      if (message.term === state.term + 1) takeVote(state, message);
-      this.#stepOwnAnswers();
+      // A response to this node's own pre-vote request.
+      if (message.term === state.term + 1) handleVoteResponse(state, message);
+      this.#stepSelfMessages();
       return false;
     }
     const isFromLeader = message.type === 'append' || message.type === 'heartbeat' || message.type === 'snapshot';
-    state.becomeFollower(message.term, isFromLeader ? message.from : nobody);
+    state.becomeFollower(message.term, isFromLeader ? message.from : noNode);
     return true;
   }
 
-  /** Tells the sender that its term is over: it may be a leader that was cut off, or a candidate that would wait for ever. */
+  /** Notifies a sender with a stale term. It may be a partitioned leader, or a candidate that would wait forever. */
   #stepOlderTerm(message: Message): void {
     const state = this.#state;
     const { from: to } = message;
@@ -168,22 +176,22 @@ export class RaftCore {
     const state = this.#state;
     switch (message.type) {
       case 'vote':
-        answerVote(state, message);
+        handleVoteRequest(state, message);
         break;
       case 'vote-response':
-        takeVote(state, message);
+        handleVoteResponse(state, message);
         break;
       case 'append':
         this.#follow(message.from);
-        takeEntries(state, message);
+        handleAppend(state, message);
         break;
       case 'heartbeat':
         this.#follow(message.from);
-        takeHeartbeat(state, message);
+        handleHeartbeat(state, message);
         break;
       case 'snapshot':
         this.#follow(message.from);
-        takeSnapshot(state, message);
+        handleSnapshot(state, message);
         break;
       case 'timeout-now':
         if (state.role.name !== 'leader') campaign(state, 'transfer');
@@ -192,7 +200,7 @@ export class RaftCore {
         state.reads.push({ context: message.context, index: message.index === 0 ? undefined : message.index });
         break;
       case 'read-index':
-        if (state.role.name !== 'leader') state.answerRead(message, undefined);
+        if (state.role.name !== 'leader') state.respondToRead(message, undefined);
         else stepLeader(state, state.role, message);
         break;
       default:
@@ -208,12 +216,12 @@ export class RaftCore {
     else state.electionElapsed = 0;
   }
 
-  #stepOwnAnswers(): void {
+  #stepSelfMessages(): void {
     const state = this.#state;
-    while (state.ownAnswers.length > 0) {
-      const answers = state.ownAnswers;
-      state.ownAnswers = [];
-      for (const answer of answers) if (answer.term === state.term) this.#stepThisTerm(answer);
+    while (state.selfMessages.length > 0) {
+      const messages = state.selfMessages;
+      state.selfMessages = [];
+      for (const message of messages) if (message.term === state.term) this.#stepThisTerm(message);
     }
   }
 
@@ -225,8 +233,8 @@ export class RaftCore {
   }
 
   /**
-   * Proposes a change of members, one at a time. A change of several voters goes through a joint configuration,
-   * which ends by itself. `versionMax`: the newest version of entries that all newcomers understand.
+   * Proposes a configuration change; only one may be pending. A change of several voters uses joint consensus, which is
+   * left automatically. `versionMax` is the newest entry version that all new members understand.
    */
   proposeConfigChange(change: ConfigChange, versionMax: number): Proposed {
     const state = this.#state;
@@ -241,12 +249,12 @@ export class RaftCore {
     return proposed;
   }
 
-  /** Whether a change of the members or of the cluster version is not applied yet. The next change must wait for its outcome. */
+  /** Whether a configuration or version change is still unapplied. The next change must wait for it. */
   #isChanging(leader: LeaderRole): boolean {
     return leader.pendingConfigIndex > this.#state.log.applied || isJoint(this.#state.configuration);
   }
 
-  /** Raises the cluster version, once every member has said that it understands it. */
+  /** Raises the cluster version, once every member has reported that it understands it. */
   proposeVersion(version: number): Proposed {
     const state = this.#state;
     if (state.role.name !== 'leader') return { refused: 'not_leader' };
@@ -267,7 +275,7 @@ export class RaftCore {
     if (version > group.clusterVersion) return { refused: 'version' };
     const uncommitted = log.bytesBetween(log.commit, log.lastIndex);
     const unapplied = log.bytesBetween(log.applied, log.lastIndex);
-    // With nothing pending, a proposal of any allowed size is taken.
+    // With nothing pending, a proposal of any allowed size is accepted.
     const bytes = uncommitted > 0 || unapplied > 0 ? data.length : 0;
     if (uncommitted + bytes > limits.uncommittedBytesMax || unapplied + bytes > limits.unappliedBytesMax) {
       return { refused: 'overloaded' };
@@ -277,18 +285,18 @@ export class RaftCore {
   }
 
   /**
-   * Asks up to which index the log must be applied for a read that begins now. The answer comes through `ready`, or never if a
-   * message is lost. The caller must not use a `context` twice, not even after a restart. Returns false if no leader is known.
+   * Requests the index that must be applied to serve a read that starts now. The result comes through `ready`, or never
+   * if a message is lost. A `context` must never be reused, even after a restart. Returns false if no leader is known.
    */
   readIndex(context: number): boolean {
     const state = this.#state;
     if (state.role.name === 'leader') requestRead(state, state.role, state.id, context);
-    else if (state.leader === nobody) return false;
+    else if (state.leader === noNode) return false;
     else state.send({ type: 'read-index', to: state.leader, context });
     return true;
   }
 
-  /** Hands leadership over within an election timeout, or not at all. Returns false if this node does not lead or `to` cannot. */
+  /** Transfers leadership within an election timeout, or not at all. Returns false if the transfer cannot start. */
   transferLeadership(to: NodeId): boolean {
     return this.#state.role.name === 'leader' && transferLeadership(this.#state, this.#state.role, to);
   }
@@ -303,7 +311,7 @@ export class RaftCore {
     return offer.term >= this.#state.term && wantsSnapshot(this.#state, offer);
   }
 
-  /** The host has made a snapshot. It keeps the snapshot until there is a newer one and no member is fetching this one. */
+  /** Reports a new snapshot. The host must keep it until there is a newer one and no member is fetching it. */
   snapshotMade(snapshot: GroupState): void {
     const { role } = this.#state;
     if (role.name !== 'leader' || snapshot.index <= (role.snapshot?.index ?? 0)) return;
@@ -314,9 +322,9 @@ export class RaftCore {
   }
 
   /**
-   * Forgets entries that are durable in the applied state (`durableIndex`). The newest `keepBytes` of them stay, and
-   * so do those needed by members that are fetching a snapshot, unless the log then exceeds `pinnedBytesMax`.
-   * Returns the new base, up to which the disk may forget entries, too, or undefined if there was nothing to forget.
+   * Compacts entries that are durable in the applied state (`durableIndex`). Retains the newest `keepBytes` of them,
+   * and those needed by members fetching a snapshot unless the log would exceed `pinnedBytesMax`. Returns the new base,
+   * up to which the disk may also be compacted, or undefined if nothing was dropped.
    */
   compact(durableIndex: number, keepBytes: number, pinnedBytesMax: number): LogBase | undefined {
     const { log, role } = this.#state;
@@ -346,10 +354,10 @@ export class RaftCore {
     return log.bytesBetween(log.baseIndex, log.applied);
   }
 
-  /** Returns what has become due since the last call, or undefined if nothing has. */
+  /** Returns the work that has become due since the last call, if any. */
   ready(): Ready | undefined {
     const state = this.#state;
-    if (state.role.name === 'leader') sendNews(state, state.role);
+    if (state.role.name === 'leader') broadcastAppend(state, state.role);
     const write = state.issueWrite();
     const apply = state.issueApply();
     const { messages, reads, snapshotWanted } = state;
@@ -364,7 +372,7 @@ export class RaftCore {
   written(sequence: number): void {
     const state = this.#state;
     state.written(sequence);
-    this.#stepOwnAnswers();
+    this.#stepSelfMessages();
     if (state.role.name === 'leader') ownEntriesDurable(state, state.role);
   }
 

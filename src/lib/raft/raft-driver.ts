@@ -1,20 +1,21 @@
-// Connects a core to a disk, a network and a state machine, which answer when they like. The driver carries out what `ready`
-// asks for, and takes care of snapshots, compaction, proposals and reads. It is single-threaded and has no clock: the host
-// calls `tick`. The order matters: a batch is written before any message that promises it is sent (the core ensures that), a
-// snapshot is installed before the log refers to it, and entries are forgotten only when the state they made is durable.
+// Connects a Raft core to asynchronous storage, transport and a state machine. The driver carries out what `ready`
+// returns, and manages snapshots, compaction, proposals and reads. It is single-threaded and has no clock: the host
+// calls `tick`. It keeps three orderings: a batch is durable before any message that depends on it is sent (the core
+// ensures this), a snapshot is installed before the log refers to it, and entries are compacted only once their effects
+// are durable.
 
 import { CairnError } from '../../base/errors.js';
 import type { ConfigChange } from './config-change.js';
 import type { ProposalOutcome, RaftDriverDeps, ReadOutcomeKind } from './driver-deps.js';
 import type { Message, SnapshotOffer } from './message.js';
-import { type NodeId, nobody } from './node-id.js';
+import { type NodeId, noNode } from './node-id.js';
 import { Proposals } from './proposals.js';
 import { type ApplyBatch, type Proposed, RaftCore, type RaftStatus, type WriteBatch } from './raft-core.js';
 import { Reads } from './reads.js';
 import type { RecoveredRaft } from './recovery.js';
 
-/** Each start draws the first context of its reads at random below 2^51, 2^20 contexts away from any other start's. */
-const contextRoom = 2 ** 20;
+/** Each start picks its first read context as a random multiple of this below 2^51, so that contexts do not repeat. */
+const contextStride = 2 ** 20;
 
 export class RaftDriver<Result, Fetched> {
   readonly #deps: RaftDriverDeps<Result, Fetched>;
@@ -30,7 +31,7 @@ export class RaftDriver<Result, Fetched> {
   #fetched: Fetched | undefined;
   /** The state machine is applying entries. */
   #isApplying = false;
-  /** Writes in order. While the first one's snapshot is being installed, the others wait behind it. */
+  /** Queued writes. While the first one's snapshot is being installed, the others wait. */
   readonly #writes: WriteBatch[] = [];
   #isInstalling = false;
 
@@ -38,7 +39,7 @@ export class RaftDriver<Result, Fetched> {
     this.#deps = deps;
     const { options, driver, storage } = deps;
     this.#core = new RaftCore(options, recovered.start);
-    this.#reads = new Reads(driver.readRetryTicks, options.random(2 ** 31) * contextRoom);
+    this.#reads = new Reads(driver.readRetryTicks, options.random(2 ** 31) * contextStride);
     if (recovered.replacedBy !== undefined) {
       const { hardState } = recovered.start;
       storage.write({ sequence: 0, hardState, entries: [], snapshot: recovered.replacedBy }, (error) => {
@@ -47,7 +48,7 @@ export class RaftDriver<Result, Fetched> {
     }
   }
 
-  /** Called by the host at a steady pace, which sets the pace of elections and heartbeats. */
+  /** The host calls this at a fixed interval, which times elections and heartbeats. */
   tick(): void {
     if (this.#isStopped) return;
     this.#tick++;
@@ -57,7 +58,7 @@ export class RaftDriver<Result, Fetched> {
     this.#advanceSoon();
   }
 
-  /** A message from another node. */
+  /** Handles a message from another node. */
   receive(message: Message): void {
     if (this.#isStopped) return;
     if (this.#core.contradicts(message)) {
@@ -76,8 +77,8 @@ export class RaftDriver<Result, Fetched> {
   }
 
   /**
-   * Changes who belongs to the group. `done` is called when the change is in force; a joint configuration
-   * ends by itself a little later. `versionMax`: the newest version of entries that all newcomers understand.
+   * Changes the membership. `done` is called when the change takes effect; a joint configuration is left automatically
+   * soon after. `versionMax` is the newest entry version that all new members understand.
    */
   changeMembers(change: ConfigChange, versionMax: number, done: (outcome: ProposalOutcome<Result>) => void): void {
     this.#propose(() => this.#core.proposeConfigChange(change, versionMax), done);
@@ -102,7 +103,7 @@ export class RaftDriver<Result, Fetched> {
     }
   }
 
-  /** Calls back when this node's applied state holds everything that was acknowledged before this call. Works on any node. */
+  /** Calls back once the applied state includes everything acknowledged before this call. Works on any node. */
   read(done: (outcome: ReadOutcomeKind) => void): void {
     if (this.#isStopped) {
       done('stopped');
@@ -125,12 +126,12 @@ export class RaftDriver<Result, Fetched> {
     return this.#core.status();
   }
 
-  /** `nobody` while no leader is known. */
+  /** `noNode` while no leader is known. */
   get leader(): NodeId {
-    return this.#isStopped ? nobody : this.#core.leader;
+    return this.#isStopped ? noNode : this.#core.leader;
   }
 
-  /** Starts no more messages, writes or batches. Disk operations under way end by themselves; their results are ignored. */
+  /** Starts no more work. Disk operations in flight run to completion, and their results are ignored. */
   stop(): void {
     if (this.#isStopped) return;
     this.#isStopped = true;
@@ -155,10 +156,10 @@ export class RaftDriver<Result, Fetched> {
 
   #advance(): void {
     while (!this.#isStopped) {
-      this.#reads.ask(this.#tick, (context) => this.#core.readIndex(context));
+      this.#reads.sendRequest(this.#tick, (context) => this.#core.readIndex(context));
       const ready = this.#core.ready();
       if (ready === undefined) return;
-      for (const { context, index } of ready.reads) this.#reads.answered(this.#tick, context, index);
+      for (const { context, index } of ready.reads) this.#reads.handleResponse(this.#tick, context, index);
       if (ready.reads.length > 0) this.#reads.applied(this.#core.appliedIndex);
       if (ready.write !== undefined) this.#writes.push(ready.write);
       this.#startWrites();
@@ -172,7 +173,7 @@ export class RaftDriver<Result, Fetched> {
     while (this.#writes.length > 0 && !this.#isInstalling && !this.#isStopped) {
       const batch = this.#writes[0]!;
       if (batch.snapshot !== undefined) {
-        // `install` must not run beside `apply`.
+        // `install` must not run concurrently with `apply`.
         if (!this.#isApplying) this.#install(batch, batch.snapshot.index);
         return;
       }
@@ -217,8 +218,8 @@ export class RaftDriver<Result, Fetched> {
 
   #apply(batch: ApplyBatch): void {
     this.#isApplying = true;
-    // The entries are committed, so their results are final, whatever happens to
-    // this node. Changes of the group are in force only once they are applied.
+    // The entries are committed, so their results are final whatever happens to this node. Configuration changes
+    // complete later, since they take effect only when applied.
     const known = (results: readonly Result[]) => {
       if (!this.#isStopped) this.#proposals.known(batch.entries, results);
     };

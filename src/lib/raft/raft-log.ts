@@ -1,9 +1,9 @@
-// The part of the log that has not been compacted, in memory. The caller of `compact` bounds its size.
+// The uncompacted part of the log, in memory. The caller of `compact` bounds its size.
 //
 //   base ≤ applied ≤ commit ≤ last    stable ≤ issued ≤ last
 //
-// `issued`: entries up to here have been handed out to be written. `stable`: the disk holds the same entries up to here.
-// Only entries that are both committed and stable are handed out to be applied, so the log still holds them after a crash.
+// Entries up to `issued` have been handed to storage, and those up to `stable` are durable. Only entries that are both
+// committed and stable are applied, so the log still holds them after a crash.
 
 import { assert } from '../../base/errors.js';
 import { type Entry, entryBytes } from './entry.js';
@@ -28,7 +28,7 @@ export class RaftLog {
   #baseIndex: number;
   #baseTerm: number;
   #entries: Entry[];
-  /** For each entry, the bytes of all entries ever held up to and including it. */
+  /** Prefix sums of the entries' sizes, including compacted entries. */
   #bytesUpTo: number[] = [];
   #bytesBefore = 0;
   #commit: number;
@@ -47,7 +47,7 @@ export class RaftLog {
     this.#push(start.entries);
     this.#stable = this.lastIndex;
     this.#issued = this.lastIndex;
-    assert(start.baseIndex <= start.applied && start.applied <= start.commit, 'applied lies between base and commit');
+    assert(start.baseIndex <= start.applied && start.applied <= start.commit, 'applied is between base and commit');
     assert(start.commit <= this.lastIndex, 'what is committed is in the log');
   }
 
@@ -131,9 +131,7 @@ export class RaftLog {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex);
   }
 
-  /**
-   * The last index at or before `index` whose term is not above `term`: a log with such an entry can agree with this one so far.
-   */
+  /** The last index up to `index` whose term is at most `term`. Used to skip conflicting entries in one step. */
   lastNotAbove(index: number, term: number): number {
     let at = Math.min(index, this.lastIndex);
     while (at > this.#baseIndex && this.termAt(at)! > term) at--;
@@ -147,8 +145,8 @@ export class RaftLog {
   }
 
   /**
-   * Takes over entries that follow a known match. Entries that are already here stay, and so does what comes after them,
-   * because the message may be an old one. From the first entry with another term on, the sender's entries replace this log's.
+   * Appends entries that follow a known match. Entries already present are kept, and so is everything after them, since
+   * the message may be stale. The log is truncated at the first entry with a conflicting term.
    */
   merge(entries: readonly Entry[]): void {
     const fresh = entries.findIndex((entry) => this.termAt(entry.index) !== entry.term);
@@ -173,7 +171,7 @@ export class RaftLog {
     }
   }
 
-  /** Never goes back. */
+  /** Never lowers the commit index. */
   commitTo(index: number): void {
     assert(index <= this.lastIndex, 'what is committed is in the log');
     this.#commit = Math.max(this.#commit, index);
@@ -193,9 +191,9 @@ export class RaftLog {
     this.#replaced = true;
   }
 
-  /** Forgets everything up to `index`. */
+  /** Drops all entries up to `index`. */
   compact(index: number): void {
-    assert(index <= this.applied, 'only what was applied may be forgotten');
+    assert(index <= this.applied, 'only applied entries are compacted');
     if (index <= this.#baseIndex) return;
     const count = index - this.#baseIndex;
     this.#baseTerm = this.termAt(index)!;
@@ -205,12 +203,12 @@ export class RaftLog {
     this.#baseIndex = index;
   }
 
-  /** Whether something waits to be handed out to be written. */
+  /** Whether there are changes that have not been handed to storage. */
   get hasUnissued(): boolean {
     return this.#replaced || this.#issued < this.lastIndex;
   }
 
-  /** Hands out what the write `sequence` has to contain. `replaces`: the stored log is void, including its base. */
+  /** Returns the contents of write `sequence`. If `replaces` is set, the stored log and its base must be discarded. */
   issue(sequence: number): { readonly entries: Entry[]; readonly replaces: boolean } {
     const replaces = this.#replaced;
     const entries = this.#entries.slice(this.#issued - this.#baseIndex);
@@ -226,7 +224,7 @@ export class RaftLog {
     let last = -1;
     while (this.#writing.length > 0 && this.#writing[0]!.sequence <= sequence) last = this.#writing.shift()!.last;
     if (last === -1 || this.#replaced) return;
-    // Entries beyond `issued` have been replaced in memory since, and their replacements are not even handed out.
+    // Entries past `issued` have since been overwritten in memory, and their replacements are not yet issued.
     let stable = Math.min(last, this.#issued);
     for (const { first } of this.#writing) stable = Math.min(stable, first - 1);
     this.#stable = Math.max(this.#stable, stable);

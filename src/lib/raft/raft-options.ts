@@ -1,4 +1,4 @@
-// The options of one node. Ticks are the only time it knows; the host decides how long a tick is.
+// The options of one Raft node. It measures time only in ticks, whose length the host decides.
 
 import { limits } from '../../base/limits.js';
 import type { GroupState, HardState } from './entry.js';
@@ -7,7 +7,7 @@ import type { LogStart } from './raft-log.js';
 
 export interface RaftOptions {
   readonly id: NodeId;
-  /** How long the leader may be silent before an election begins. Each node adds up to half as many ticks at random. */
+  /** The election timeout. Each node adds a random delay of up to half of it. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
   /** The newest version of entries that this program understands. */
@@ -18,23 +18,23 @@ export interface RaftOptions {
 }
 
 export interface RaftLimits {
-  /** Largest data of one proposal. */
+  /** Largest payload of a proposal. */
   readonly proposalBytesMax: number;
-  /** Bytes of entries in one message; a larger entry travels alone. */
+  /** Bytes of entries per message. A larger entry is sent alone. */
   readonly messageBytesMax: number;
-  /** Messages, and bytes of entries, on their way to one member. */
+  /** Messages, and bytes of entries, in flight to one follower. */
   readonly inflightMessagesMax: number;
   readonly inflightBytesMax: number;
-  /** A leader refuses proposals that would take the entries not yet committed, or not yet applied, above these bytes. */
+  /** A leader refuses proposals that would push its uncommitted or unapplied entries above these sizes. */
   readonly uncommittedBytesMax: number;
   readonly unappliedBytesMax: number;
-  /** Bytes of entries handed out at once to be applied. */
+  /** Bytes of entries per apply batch. */
   readonly applyBytesMax: number;
-  /** Reads that wait for the leader to be confirmed. */
+  /** Reads waiting for the leader to confirm its leadership. */
   readonly waitingReadsMax: number;
 }
 
-/** The limits of the product; tests use smaller ones. */
+/** The production limits. Tests use smaller ones. */
 export const raftLimits: RaftLimits = {
   proposalBytesMax: limits.raftProposalBytesMax,
   messageBytesMax: limits.raftMessageBytesMax,
@@ -50,6 +50,6 @@ export const raftLimits: RaftLimits = {
 export interface RaftStart {
   readonly hardState: HardState;
   readonly log: LogStart;
-  /** The group's state after the entry applied last. */
+  /** The group's state after the last applied entry. */
   readonly group: GroupState;
 }

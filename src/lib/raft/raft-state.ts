@@ -1,13 +1,12 @@
-// The state of one node, and what every role does with it: send, follow, note that something must
-// be written. The files that implement one role each share it. What belongs to one role lives in
-// that role's own object, so that nothing of a leader can survive into its next term of office.
+// The state of one node, and the operations that all roles share: sending, becoming a follower, and scheduling writes.
+// Role-specific state lives in the role's own object, so that no leader state survives into a later term.
 
 import { assert } from '../../base/errors.js';
 import { applyConfigChange, decodeConfigChange } from './config-change.js';
 import { type Configuration, isVoter } from './configuration.js';
 import type { Entry, GroupState, HardState } from './entry.js';
 import type { Message } from './message.js';
-import { type NodeId, nobody } from './node-id.js';
+import { type NodeId, noNode } from './node-id.js';
 import type { Progress } from './progress.js';
 import { RaftLog } from './raft-log.js';
 import type { RaftOptions, RaftStart } from './raft-options.js';
@@ -16,7 +15,9 @@ export interface FollowerRole {
   readonly name: 'follower';
 }
 
-/** `pre`: the candidate only asks whether it would win, before it disturbs the group with a new term. */
+/**
+ * With `pre`, the node is a pre-candidate: it checks that it could win before it disrupts the group with a new term.
+ */
 export interface CandidateRole {
   readonly name: 'candidate';
   readonly pre: boolean;
@@ -31,16 +32,16 @@ export interface WaitingRead {
 export interface LeaderRole {
   readonly name: 'leader';
   readonly progress: Map<NodeId, Progress>;
-  /** Index of the last entry that may be a change of members or of the cluster version and may not have been applied. */
+  /** Index of the last entry that may be an unapplied configuration or version change. */
   pendingConfigIndex: number;
-  /** The node that is to take over, and the ticks since it was asked. */
+  /** The target of a leadership transfer, and the ticks since it began. */
   transfer: { readonly to: NodeId; ticks: number } | undefined;
-  /** Reads that wait for the next round of questions, and the round under way with the reads that it serves. */
+  /** Reads waiting for the next ReadIndex round, and the round in flight with the reads that it serves. */
   waitingReads: WaitingRead[];
   round: { readonly number: number; readonly index: number; readonly reads: readonly WaitingRead[] } | undefined;
   roundsBegun: number;
-  /** Entries were appended or committed, and the other members have not been told. */
-  hasNews: boolean;
+  /** Entries were appended or committed since the last broadcast. */
+  needsBroadcast: boolean;
   /** The newest snapshot that the host has made. */
   snapshot: GroupState | undefined;
 }
@@ -60,27 +61,27 @@ export class RaftState {
   readonly log: RaftLog;
   term: number;
   vote: NodeId;
-  leader: NodeId = nobody;
+  leader: NodeId = noNode;
   role: Role = { name: 'follower' };
-  /** The group's state after the entry applied last. */
+  /** The group's state after the last applied entry. */
   group: GroupState;
-  /** Ticks since this node heard from the leader; for a leader, since its last check for a quorum. */
+  /** Ticks since this node heard from the leader; on a leader, since the last CheckQuorum. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   electionTimeout = 0;
   snapshotWanted = false;
-  /** A snapshot that has replaced the log in memory and has not been handed out to be written. */
+  /** A snapshot that has replaced the log in memory but has not been handed to storage. */
   incoming: GroupState | undefined;
   messages: Message[] = [];
-  /** Messages of this node to itself that may be handled, because what they promise is durable. The core steps them. */
-  ownAnswers: Message[] = [];
+  /** Self-addressed messages whose state is durable, ready for the core to step. */
+  selfMessages: Message[] = [];
   reads: ReadOutcome[] = [];
-  /** Messages that promise something that is not durable yet, each with the number of the write it waits for. */
+  /** Messages that depend on state that is not yet durable, each with the write that it waits for. */
   readonly #withheld: { readonly sequence: number; readonly message: Message }[] = [];
   #hardStateChanged = false;
   #sequence = 0;
   #sequenceWritten = 0;
-  /** The tick at which each write under way was handed out. */
+  /** The tick at which each in-flight write was issued. */
   readonly #writing: { readonly sequence: number; readonly tick: number }[] = [];
   #tick = 0;
   /** The group's state after the batch of entries, or the snapshot, that is being applied. */
@@ -109,7 +110,7 @@ export class RaftState {
     return isVoter(this.configuration, this.id);
   }
 
-  /** A write has been under way for an election timeout, so this node cannot promise anything. */
+  /** Whether a write has been in flight for an election timeout. The node then cannot vote or acknowledge entries. */
   get isDiskStalled(): boolean {
     const oldest = this.#writing[0];
     return oldest !== undefined && this.#tick - oldest.tick >= this.options.electionTicks;
@@ -121,40 +122,39 @@ export class RaftState {
 
   restartElectionTimer(): void {
     this.electionElapsed = 0;
-    // One tick longer than the lease of nodes that heard from the same leader a moment later (`hasLeaderLease`).
-    this.electionTimeout = this.options.electionTicks + 1 + this.#spread();
+    // One tick longer than the lease of nodes that heard from the same leader slightly later (`hasLeaderLease`).
+    this.electionTimeout = this.options.electionTicks + 1 + this.#jitter();
   }
 
-  /** Used after asking for votes. An election that is not decided soon is probably split, and there is no leader to wait for. */
+  /** Used after requesting votes. An election not decided soon is probably split, with no leader to wait for. */
   restartVoteTimer(): void {
     this.electionElapsed = 0;
-    this.electionTimeout = Math.ceil(this.options.electionTicks / 4) + this.#spread();
+    this.electionTimeout = Math.ceil(this.options.electionTicks / 4) + this.#jitter();
   }
 
-  /**
-   * A random delay, so that nodes do not all ask for votes at once: much longer than a round of votes, but no longer than needed.
-   */
-  #spread(): number {
+  /** Random jitter, so that nodes do not campaign simultaneously. Much longer than a round of votes. */
+  #jitter(): number {
     return this.options.random(Math.ceil(this.options.electionTicks / 2));
   }
 
-  /** Follows `leader`, or waits for a leader if it is `nobody`. A new term clears the vote. */
+  /** Follows `leader`, or waits for one if it is `noNode`. A new term clears the vote. */
   becomeFollower(term: number, leader: NodeId): void {
     assert(term >= this.term, 'a term never goes back');
     this.failReads();
-    if (term !== this.term) this.setTerm(term, nobody);
+    if (term !== this.term) this.setTerm(term, noNode);
     this.role = { name: 'follower' };
     this.leader = leader;
     this.restartElectionTimer();
   }
 
-  /** Refuses the reads that this node has accepted as the leader and not answered. */
+  /** Refuses the pending reads that this node accepted as leader. */
   failReads(): void {
     if (this.role.name !== 'leader') return;
-    for (const read of [...(this.role.round?.reads ?? []), ...this.role.waitingReads]) this.answerRead(read, undefined);
+    for (const read of [...(this.role.round?.reads ?? []), ...this.role.waitingReads])
+      this.respondToRead(read, undefined);
   }
 
-  answerRead({ from, context }: WaitingRead, index: number | undefined): void {
+  respondToRead({ from, context }: WaitingRead, index: number | undefined): void {
     if (from === this.id) this.reads.push({ context, index });
     else this.send({ type: 'read-index-response', to: from, context, index: index ?? 0 });
   }
@@ -170,7 +170,7 @@ export class RaftState {
     this.#hardStateChanged = true;
   }
 
-  /** Sends a message that promises nothing about this node's disk. */
+  /** Sends a message that does not depend on this node's durable state. */
   send(message: Unaddressed<Message>): void {
     this.#release(this.#address(message));
   }
@@ -190,7 +190,7 @@ export class RaftState {
     return this.#hardStateChanged || this.log.hasUnissued;
   }
 
-  /** Hands out what has to be written; undefined if there is nothing. */
+  /** Returns the next batch to write, if any. */
   issueWrite():
     | {
         readonly sequence: number;
@@ -211,7 +211,7 @@ export class RaftState {
     return { sequence, hardState, entries, snapshot };
   }
 
-  /** All writes up to `sequence` are durable, so the messages that waited for them may go. */
+  /** Reports that all writes up to `sequence` are durable, and releases the messages that waited for them. */
   written(sequence: number): void {
     assert(
       sequence > this.#sequenceWritten && sequence <= this.#sequence,
@@ -226,10 +226,10 @@ export class RaftState {
   }
 
   #release(message: Message): void {
-    (message.to === this.id ? this.ownAnswers : this.messages).push(message);
+    (message.to === this.id ? this.selfMessages : this.messages).push(message);
   }
 
-  /** Replaces the log by a snapshot. Nothing of the old log stays. */
+  /** Replaces the whole log with a snapshot. */
   restore(snapshot: GroupState): void {
     this.log.replace(snapshot.index, snapshot.term);
     this.incoming = snapshot;
@@ -237,7 +237,7 @@ export class RaftState {
     this.#applying = snapshot;
   }
 
-  /** Hands out the next batch to apply, and the group's state after it. Undefined if there is none or one is being applied. */
+  /** Returns the next batch to apply with the group's state after it, unless there is none or one is in progress. */
   issueApply(): { readonly entries: readonly Entry[]; readonly after: GroupState } | undefined {
     if (this.#applying !== undefined) return undefined;
     const end = Math.min(this.log.commit, this.log.stable);
@@ -259,7 +259,8 @@ export class RaftState {
     this.group = this.#applying;
     this.#applying = undefined;
     const changed = before.configuration !== this.group.configuration;
-    // Write the commit index: members that were replaced may go only when the others will know of the change after a restart.
+    // Persist the commit index: replaced members may shut down only once the others would know of the change after a
+    // restart.
     if (changed) this.#hardStateChanged = true;
     return changed || before.clusterVersion !== this.group.clusterVersion;
   }

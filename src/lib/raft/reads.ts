@@ -1,6 +1,6 @@
-// The reads of this node that wait. First the leader must say up to which index the log has to be applied for
-// them, with one question for all waiting reads; then that index must be applied. A question without an answer
-// is asked again under a new number, so that a late answer cannot serve reads that began after it was given.
+// This node's pending linearizable reads. One ReadIndex request to the leader covers all waiting reads, which are
+// served once its index is applied. A request that gets no response is retried with a new context, so that a late
+// response cannot serve reads that started after it was sent.
 
 import type { ReadOutcomeKind } from './driver-deps.js';
 
@@ -9,20 +9,20 @@ interface Read {
   readonly done: (outcome: ReadOutcomeKind) => void;
 }
 
-interface Question {
+interface ReadIndexCall {
   readonly context: number;
-  readonly askedAt: number;
+  readonly sentAt: number;
   readonly reads: readonly Read[];
 }
 
 export class Reads {
   readonly #retryTicks: number;
   #nextContext: number;
-  /** No question is asked before this tick. It is set after a refusal, because the leader is busy or not known. */
-  #askFrom = 0;
+  /** No request is sent before this tick. Set after a refusal, when the leader is busy or unknown. */
+  #notBefore = 0;
   #waiting: Read[] = [];
-  #question: Question | undefined;
-  /** Reads whose question has been answered. They are served when the index is applied. */
+  #request: ReadIndexCall | undefined;
+  /** Reads that have their index, and wait for it to be applied. */
   #confirmed: { readonly index: number; readonly reads: readonly Read[] }[] = [];
 
   /** `firstContext` must be above every context used before under this node's id, or random enough to be far from all of them. */
@@ -32,38 +32,38 @@ export class Reads {
   }
 
   get size(): number {
-    return this.#waiting.length + (this.#question?.reads.length ?? 0);
+    return this.#waiting.length + (this.#request?.reads.length ?? 0);
   }
 
   add(until: number, done: (outcome: ReadOutcomeKind) => void): void {
     this.#waiting.push({ until, done });
   }
 
-  /** Asks one question for all waiting reads, unless a question is under way. `ask` returns false if there is no one to ask. */
-  ask(now: number, ask: (context: number) => boolean): void {
-    if (this.#question !== undefined || this.#waiting.length === 0 || now < this.#askFrom) return;
+  /** Sends one request for all waiting reads, unless one is in flight. `send` returns false if no leader is known. */
+  sendRequest(now: number, send: (context: number) => boolean): void {
+    if (this.#request !== undefined || this.#waiting.length === 0 || now < this.#notBefore) return;
     const context = this.#nextContext++;
-    this.#question = { context, askedAt: now, reads: this.#waiting };
+    this.#request = { context, sentAt: now, reads: this.#waiting };
     this.#waiting = [];
-    if (!ask(context)) this.#takeBack(now + 1);
+    if (!send(context)) this.#requeue(now + 1);
   }
 
-  #takeBack(askFrom: number): void {
-    this.#askFrom = askFrom;
-    this.#waiting = [...(this.#question?.reads ?? []), ...this.#waiting];
-    this.#question = undefined;
+  #requeue(notBefore: number): void {
+    this.#notBefore = notBefore;
+    this.#waiting = [...(this.#request?.reads ?? []), ...this.#waiting];
+    this.#request = undefined;
   }
 
-  /** Takes the answer to a question; `index` is undefined if it was refused. Answers to older questions are ignored. */
-  answered(now: number, context: number, index: number | undefined): void {
-    const question = this.#question;
-    if (question?.context !== context) return;
+  /** Handles a response; `index` is undefined for a refusal. Responses to older requests are ignored. */
+  handleResponse(now: number, context: number, index: number | undefined): void {
+    const request = this.#request;
+    if (request?.context !== context) return;
     if (index === undefined) {
-      this.#takeBack(now + 1);
+      this.#requeue(now + 1);
       return;
     }
-    this.#question = undefined;
-    this.#confirmed.push({ index, reads: question.reads });
+    this.#request = undefined;
+    this.#confirmed.push({ index, reads: request.reads });
   }
 
   /** Serves the reads that need the log applied up to `index` or less. */
@@ -75,7 +75,7 @@ export class Reads {
   }
 
   tick(now: number): void {
-    if (this.#question !== undefined && now - this.#question.askedAt >= this.#retryTicks) this.#takeBack(now);
+    if (this.#request !== undefined && now - this.#request.sentAt >= this.#retryTicks) this.#requeue(now);
     const late = ({ until }: Read) => until <= now;
     const given = this.#waiting.filter(late);
     this.#waiting = this.#waiting.filter((read) => !late(read));
@@ -87,13 +87,9 @@ export class Reads {
   }
 
   stop(): void {
-    const reads = [
-      ...this.#waiting,
-      ...(this.#question?.reads ?? []),
-      ...this.#confirmed.flatMap(({ reads }) => reads),
-    ];
+    const reads = [...this.#waiting, ...(this.#request?.reads ?? []), ...this.#confirmed.flatMap(({ reads }) => reads)];
     this.#waiting = [];
-    this.#question = undefined;
+    this.#request = undefined;
     this.#confirmed = [];
     for (const { done } of reads) done('stopped');
   }

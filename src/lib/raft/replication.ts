@@ -1,5 +1,5 @@
-// How a leader replicates its log and finds out what is committed. Only entries of its own term are counted; earlier
-// ones are committed with them. The leader's own disk counts like any other member, once it has acknowledged.
+// Log replication and commitment. A leader commits only entries of its own term by counting replicas; earlier entries
+// commit with them. Its own disk counts like any other member, once the write is durable.
 
 import { type Entry, type EntryKind, entryBytes } from './entry.js';
 import type { NodeId } from './node-id.js';
@@ -17,14 +17,14 @@ export function appendOwn(
 ): Entry {
   const entry = { index: state.log.lastIndex + 1, term: state.term, kind, version, data };
   state.log.append([entry]);
-  leader.hasNews = true;
+  leader.needsBroadcast = true;
   return entry;
 }
 
-/** Sends new entries and the commit index to all other members, once for everything that happened since the last call. */
-export function sendNews(state: RaftState, leader: LeaderRole): void {
-  if (!leader.hasNews) return;
-  leader.hasNews = false;
+/** Broadcasts new entries and the commit index, once for everything since the last call. */
+export function broadcastAppend(state: RaftState, leader: LeaderRole): void {
+  if (!leader.needsBroadcast) return;
+  leader.needsBroadcast = false;
   for (const id of leader.progress.keys()) {
     if (id === state.id) continue;
     sendAppend(state, leader, id, true);
@@ -56,15 +56,15 @@ export function sendAppend(state: RaftState, leader: LeaderRole, to: NodeId, eve
 }
 
 /**
- * Asks a member whose window is full whether it still follows, since the messages on their way may be
- * lost. If they are, the member rejects this one, and entries are sent again from where the logs meet.
+ * Sends an empty append to a follower whose window is full, since the in-flight messages may be lost. If so, the
+ * follower rejects it, and the leader resends from the match index.
  */
-export function sendQuestion(state: RaftState, leader: LeaderRole, to: NodeId): void {
+export function sendEmptyAppend(state: RaftState, leader: LeaderRole, to: NodeId): void {
   const progress = leader.progress.get(to)!;
   const prevIndex = progress.next - 1;
   const prevTerm = state.log.termAt(prevIndex);
   if (prevTerm === undefined) {
-    // The entries on their way have been compacted since and cannot be sent again.
+    // The in-flight entries have since been compacted and cannot be resent.
     progress.becomeProbe();
     sendAppend(state, leader, to, true);
     return;
@@ -79,7 +79,7 @@ export function sendAppends(state: RaftState, leader: LeaderRole, to: NodeId): v
 
 /** Offers the newest snapshot. If the log does not continue from it, or there is none, the host is asked to make one. */
 function sendSnapshot(state: RaftState, leader: LeaderRole, to: NodeId, progress: Progress): boolean {
-  // A member that is not there would not fetch the snapshot, but the entries after it would be kept.
+  // An inactive follower would not fetch the snapshot, but would still pin the entries after it.
   if (progress.state !== 'snapshot' && !progress.recentlyActive) return false;
   const { snapshot } = leader;
   if (snapshot === undefined || snapshot.index < state.log.baseIndex) {
@@ -92,8 +92,8 @@ function sendSnapshot(state: RaftState, leader: LeaderRole, to: NodeId, progress
 }
 
 /**
- * Repeats the offer of a snapshot, since the offer or its answer may be lost; this does not disturb a
- * member that is fetching it. The entries after the snapshot are kept until the member falls silent.
+ * Repeats snapshot offers, since an offer or its response may be lost; this does not disturb a fetch in progress. The
+ * entries after the snapshot stay pinned until the follower goes silent.
  */
 export function tickSnapshots(state: RaftState, leader: LeaderRole): void {
   const { electionTicks } = state.options;
@@ -109,6 +109,6 @@ export function advanceCommit(state: RaftState, leader: LeaderRole): boolean {
   const index = quorumIndex(state.configuration, (id) => leader.progress.get(id)?.match ?? 0);
   if (index <= state.log.commit || !Number.isFinite(index) || state.log.termAt(index) !== state.term) return false;
   state.log.commitTo(index);
-  leader.hasNews = true;
+  leader.needsBroadcast = true;
   return true;
 }

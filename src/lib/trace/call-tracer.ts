@@ -1,5 +1,6 @@
-// Follows calls: each is a span below that of its caller, and what it waits for are spans below it. Whatever a call begins belongs
-// to it, over all its promises, until it is answered. What several calls wait for together stands below the one that began it.
+// Traces calls. Each call is a child span of its caller's span, and each thing that it waits for is a child of the
+// call. Asynchronous work belongs to the call that started it, until that call responds; so does work shared by several
+// calls.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -11,11 +12,11 @@ import type { Span, Tracer } from '../../base/tracer.js';
 import type { Attributes, FinishedSpan } from './finished-span.js';
 import { readTraceContext, type TraceContext, traceHeaders } from './trace-context.js';
 
-/** Which traces are collected. */
+/** Which traces are sampled. */
 export interface Sampling {
-  /** Do as the caller does, if it is part of a trace. */
+  /** Whether to follow the sampling decision of a caller that is part of a trace. */
   readonly followsCaller: boolean;
-  /** Of all others this part, from 0 to 1. The same ones everywhere, since their names decide. */
+  /** The fraction of other traces to sample, from 0 to 1. The trace id decides, so all servers agree. */
   readonly share: number;
 }
 
@@ -23,12 +24,12 @@ export interface CallTracerDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly sampling: Sampling;
-  /** Takes each span when it is over. Must not throw. */
+  /** Receives each finished span. Must not throw. */
   readonly record: (span: FinishedSpan) => void;
 }
 
-/** What is known of a call when it was answered. */
-export interface AnsweredCall {
+/** What is known about a call once it has finished. */
+export interface FinishedCall {
   readonly id: string;
   readonly peer: string;
   readonly account: string;
@@ -40,17 +41,17 @@ export interface AnsweredCall {
 }
 
 interface TracedCall {
-  /** Where the call's own span stands. */
+  /** The context of the call's own span. */
   readonly context: TraceContext;
   readonly parentSpanId: string;
-  /** By both clocks: one tells the time, the other how much has passed. */
+  /** The start by the wall clock, and by the monotonic clock for measuring durations. */
   readonly startTime: number;
   readonly start: number;
   spansCount: number;
-  isAnswered: boolean;
+  isFinished: boolean;
 }
 
-/** The codes, of any protocol, that are not the caller's doing. */
+/** The error codes, of any protocol, that are the server's fault and mark a span as failed. */
 const faults = new Set(
   (
     'internal unknown unavailable timeout deadline_exceeded storage no_space resource_exhausted overloaded corrupt data_loss ' +
@@ -60,17 +61,17 @@ const faults = new Set(
 
 export class CallTracer implements Tracer {
   readonly #deps: CallTracerDeps;
-  readonly #underWay = new AsyncLocalStorage<TracedCall | undefined>();
-  /** Those that have a name, by it. */
+  readonly #currentCall = new AsyncLocalStorage<TracedCall | undefined>();
+  /** Unfinished calls that have been given an id, by that id. */
   readonly #calls = new Map<string, TracedCall>();
 
   constructor(deps: CallTracerDeps) {
     this.#deps = deps;
   }
 
-  /** Runs what answers a request with these headers; without any, the request is no part of a trace. */
-  receive<T>(headers: IncomingHttpHeaders | undefined, answer: () => T): T {
-    return this.#underWay.run(headers && this.#begin(headers), answer);
+  /** Runs the handler of a request with these headers. Without headers, the request is not traced. */
+  receive<T>(headers: IncomingHttpHeaders | undefined, handle: () => T): T {
+    return this.#currentCall.run(headers && this.#begin(headers), handle);
   }
 
   #begin(headers: IncomingHttpHeaders): TracedCall {
@@ -83,14 +84,14 @@ export class CallTracer implements Tracer {
       context: { traceId, spanId: this.#spanId(), isSampled, state: caller?.state ?? '' },
       parentSpanId: caller?.spanId ?? '',
       ...{ startTime: clock.now(), start: clock.monotonic() },
-      ...{ spansCount: 0, isAnswered: false },
+      ...{ spansCount: 0, isFinished: false },
     };
   }
 
-  /** Names calls after their spans, so that the log leads to the traces, and the traces to the log. Others get a name from `next`. */
+  /** Derives call ids from span ids, which correlates logs with traces. Untraced calls get their id from `next`. */
   callIds(next: () => string): () => string {
     return () => {
-      const call = this.#underWay.getStore();
+      const call = this.#currentCall.getStore();
       if (call === undefined) return next();
       const id = `${call.context.traceId}-${call.context.spanId}`;
       this.#calls.set(id, call);
@@ -98,12 +99,12 @@ export class CallTracer implements Tracer {
     };
   }
 
-  /** To be called once for each call that has a name. */
-  readonly answered = ({ id, method, code, protocol, peer, account, bytesIn, bytesOut }: AnsweredCall): void => {
+  /** Must be called once for each call that has an id. */
+  readonly answered = ({ id, method, code, protocol, peer, account, bytesIn, bytesOut }: FinishedCall): void => {
     const call = this.#calls.get(id);
     if (call === undefined) return;
     this.#calls.delete(id);
-    call.isAnswered = true;
+    call.isFinished = true;
     this.#record(call, call.context.spanId, call.parentSpanId, call.start, {
       name: method,
       kind: 'SERVER',
@@ -117,8 +118,8 @@ export class CallTracer implements Tracer {
   };
 
   begin(name: string, server?: string): Span | undefined {
-    const call = this.#underWay.getStore();
-    if (call === undefined || call.isAnswered) return undefined;
+    const call = this.#currentCall.getStore();
+    if (call === undefined || call.isFinished) return undefined;
     const { context } = call;
     if (!context.isSampled || call.spansCount === limits.spansPerCallCountMax) {
       return { headers: traceHeaders(context), end() {} };
@@ -149,7 +150,7 @@ export class CallTracer implements Tracer {
     about: Pick<FinishedSpan, 'name' | 'kind' | 'attributes' | 'failure'>,
   ): void {
     if (!context.isSampled) return;
-    const timeOf = (moment: number) => startTime + moment - callStart;
+    const timeOf = (monotonic: number) => startTime + monotonic - callStart;
     const { traceId, state } = context;
     const end = timeOf(this.#deps.clock.monotonic());
     this.#deps.record({ ...about, traceId, spanId, parentSpanId, state, start: timeOf(start), end });
@@ -160,7 +161,7 @@ export class CallTracer implements Tracer {
   }
 }
 
-/** Goes by the last 13 digits, which a double holds. */
+/** Uses the last 13 hex digits, which fit in a double. */
 function isInShare(traceId: string, share: number): boolean {
   return Number.parseInt(traceId.slice(-13), 16) < share * 16 ** 13;
 }

@@ -1,4 +1,4 @@
-// A span as it is sent.
+// Finished spans and their OTLP encoding.
 
 import { create, toBinary } from '@bufbuild/protobuf';
 import { ExportRequestSchema, Span_Kind, Status_Code } from '../../gen/opentelemetry/traces_pb.js';
@@ -8,20 +8,20 @@ export type Attributes = Readonly<Record<string, string | number>>;
 export interface FinishedSpan {
   readonly traceId: string;
   readonly spanId: string;
-  /** Empty for the first span of a trace. */
+  /** Empty for a root span. */
   readonly parentSpanId: string;
   readonly state: string;
   readonly name: string;
   readonly kind: keyof typeof Span_Kind;
-  /** Milliseconds of Unix time, with fractions. */
+  /** Unix time in fractional milliseconds. */
   readonly start: number;
   readonly end: number;
   readonly attributes: Attributes;
-  /** Why it failed; undefined if it did not. */
+  /** The error code, if the span failed. */
   readonly failure: string | undefined;
 }
 
-/** The body of a request to a collector. `source` says who sends it. */
+/** Encodes an OTLP export request. `source` holds the resource attributes. */
 export function encodeSpans(source: Attributes, version: string, spans: readonly FinishedSpan[]): Uint8Array {
   const resource = { attributes: keyValues(source) };
   const scopeSpans = [{ scope: { name: 'cairn', version }, spans: spans.map(spanMessage) }];
@@ -56,6 +56,6 @@ function keyValues(attributes: Attributes) {
 }
 
 function nanoseconds(milliseconds: number): bigint {
-  // A double has no room for the nanoseconds of our time.
+  // A double cannot represent current Unix time in nanoseconds.
   return BigInt(Math.round(milliseconds * 1000)) * 1000n;
 }

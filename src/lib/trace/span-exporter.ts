@@ -1,5 +1,5 @@
-// Sends spans to a collector by OTLP over HTTP, some at a time. A collector that does not answer is asked again, while a limited number
-// of spans waits. Nobody else waits for it, and calls go on as ever.
+// Exports spans in batches over OTLP/HTTP. Transient failures are retried with backoff while a bounded queue fills.
+// Calls never wait for the export.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
@@ -13,16 +13,18 @@ import type { TraceSettings } from './trace-settings.js';
 
 export interface SpanExporterDeps {
   readonly settings: Omit<TraceSettings, 'sampling'>;
-  /** Cairn's. */
+  /** Cairn's version. */
   readonly version: string;
   readonly clock: Clock;
   readonly random: Random;
-  /** Told when spans can no longer be sent, and why; without an error, that they can again, and how many were lost. */
+  /**
+   * Called with an error when export starts to fail, and without one when it recovers, with the count of dropped spans.
+   */
   readonly onTrouble: (error: CairnError | undefined, lostCount: number) => void;
 }
 
-/** Others ask for another attempt in vain. */
-const passingStatuses = [429, 502, 503, 504];
+/** The statuses that are worth retrying. */
+const retryableStatuses = [429, 502, 503, 504];
 
 export class SpanExporter {
   readonly #deps: SpanExporterDeps;
@@ -31,7 +33,7 @@ export class SpanExporter {
   #isInTrouble = false;
   #cancelDelay = () => {};
   #sending: Promise<void> | undefined;
-  /** Ends pauses, and then what is under way. */
+  /** The first aborts backoff pauses; the second aborts the request in flight. */
   readonly #closing = new AbortController();
   readonly #closed = new AbortController();
 
@@ -51,7 +53,7 @@ export class SpanExporter {
     if (this.#waiting.length === limits.spansPerRequestCountMax) this.#send();
   };
 
-  /** Sends what there is, if that is quick. */
+  /** Flushes the queued spans, with a short timeout. */
   async close(): Promise<void> {
     this.#closing.abort();
     const cancel = this.#deps.clock.after(limits.lastSpansMilliseconds, () => this.#closed.abort());
@@ -71,11 +73,11 @@ export class SpanExporter {
       const spans = this.#waiting.slice(0, limits.spansPerRequestCountMax);
       const isLast = this.#closing.signal.aborted;
       const error = await this.#post(encodeSpans(this.#deps.settings.source, this.#deps.version, spans));
-      const mayPass = error?.code === 'unavailable';
-      if (error === undefined || !mayPass) this.#waiting.splice(0, spans.length);
-      if (error !== undefined && !mayPass) this.#lostCount += spans.length;
-      this.#tell(error);
-      if (!mayPass) {
+      const isRetryable = error?.code === 'unavailable';
+      if (error === undefined || !isRetryable) this.#waiting.splice(0, spans.length);
+      if (error !== undefined && !isRetryable) this.#lostCount += spans.length;
+      this.#report(error);
+      if (!isRetryable) {
         failures = 0;
         continue;
       }
@@ -85,21 +87,21 @@ export class SpanExporter {
     this.#sending = undefined;
   }
 
-  #tell(error: CairnError | undefined): void {
-    const isNews = this.#isInTrouble !== (error !== undefined) || (error === undefined && this.#lostCount > 0);
+  #report(error: CairnError | undefined): void {
+    const hasChanged = this.#isInTrouble !== (error !== undefined) || (error === undefined && this.#lostCount > 0);
     this.#isInTrouble = error !== undefined;
-    if (isNews) this.#deps.onTrouble(error, this.#lostCount);
+    if (hasChanged) this.#deps.onTrouble(error, this.#lostCount);
     if (error === undefined) this.#lostCount = 0;
   }
 
-  /** Resolves to why the collector has not taken them: `unavailable` if it may do so later. */
+  /** Resolves with the error, if any. Its code is `unavailable` if a retry may succeed. */
   async #post(spans: Uint8Array): Promise<CairnError | undefined> {
     const { clock, settings } = this.#deps;
-    const { url, headers, isCompressed, answerMilliseconds } = settings;
+    const { url, headers, isCompressed, timeoutMilliseconds } = settings;
     const late = new AbortController();
-    const cancel = clock.after(answerMilliseconds, () => late.abort(new Error('no answer in time')));
+    const cancel = clock.after(timeoutMilliseconds, () => late.abort(new Error('timed out')));
     try {
-      const answer = await fetch(url, {
+      const response = await fetch(url, {
         method: 'POST',
         headers: {
           ...headers,
@@ -110,13 +112,13 @@ export class SpanExporter {
         redirect: 'error',
         signal: AbortSignal.any([late.signal, this.#closed.signal]),
       });
-      // Otherwise the connection could not be used again.
-      await answer.arrayBuffer();
-      if (answer.ok) return undefined;
-      const code = passingStatuses.includes(answer.status) ? 'unavailable' : 'failed_precondition';
-      return new CairnError(code, `${url.host} answers with status ${answer.status}`);
+      // Drain the body, so that the connection can be reused.
+      await response.arrayBuffer();
+      if (response.ok) return undefined;
+      const code = retryableStatuses.includes(response.status) ? 'unavailable' : 'failed_precondition';
+      return new CairnError(code, `${url.host} responded with status ${response.status}`);
     } catch (cause) {
-      return new CairnError('unavailable', `${url.host} does not answer`, { cause });
+      return new CairnError('unavailable', `no response from ${url.host}`, { cause });
     } finally {
       cancel();
     }

@@ -1,4 +1,4 @@
-// Where a call stands in a trace, as headers tell it from server to server (W3C Trace Context, level 1).
+// Propagation of a trace between servers through headers (W3C Trace Context, level 1).
 
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -7,15 +7,15 @@ export interface TraceContext {
   readonly traceId: string;
   /** 16 hex digits, not all 0. */
   readonly spanId: string;
-  /** Whether somebody collects this trace. */
+  /** Whether the trace is being recorded. */
   readonly isSampled: boolean;
-  /** What other programs say to each other; passed on as it came. */
+  /** The `tracestate` header, passed on unchanged. */
   readonly state: string;
 }
 
 const pattern = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(?:-.*)?$/;
 
-/** Undefined without headers that make sense: then a new trace begins. */
+/** Returns undefined if `traceparent` is missing or invalid. A new trace then starts. */
 export function readTraceContext({ traceparent, tracestate }: IncomingHttpHeaders): TraceContext | undefined {
   const [, traceId, spanId, flags] = pattern.exec(String(traceparent)) ?? [];
   if (traceId === undefined || spanId === undefined) return undefined;

@@ -1,5 +1,5 @@
-// What the variables of OpenTelemetry say about traces: its SDK configuration, and that of its OTLP exporters. What makes no sense is
-// `invalid_argument`.
+// Reads trace settings from OpenTelemetry's environment variables for the SDK and the OTLP exporter. Invalid values
+// throw `invalid_argument`.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
@@ -10,21 +10,21 @@ export type Variables = Readonly<Record<string, string | undefined>>;
 
 export interface TraceSettings {
   readonly url: URL;
-  /** Sent with each request, as some collectors want a key. */
+  /** Sent with each request, for collectors that need an API key. */
   readonly headers: Readonly<Record<string, string>>;
   readonly isCompressed: boolean;
-  /** How long the collector may take to answer. */
-  readonly answerMilliseconds: number;
-  /** How long spans wait for others. */
+  /** Timeout of one export request. */
+  readonly timeoutMilliseconds: number;
+  /** How long spans are held back for batching. */
   readonly delayMilliseconds: number;
   readonly sampling: Sampling;
-  /** Who sends the traces. */
+  /** The resource attributes, which identify this server. */
   readonly source: Attributes;
 }
 
-/** Undefined when no traces are wanted. */
+/** Returns undefined if tracing is off. */
 export function readTraceSettings(variables: Variables): TraceSettings | undefined {
-  /** What is said of traces alone counts more. Nothing said is no answer. */
+  /** The trace-specific variable overrides the general one. An empty value counts as unset. */
   const exporter = (name: string): [name: string, value: string] | undefined => {
     const names = [`OTEL_EXPORTER_OTLP_TRACES_${name}`, `OTEL_EXPORTER_OTLP_${name}`];
     const found = names.find((each) => variables[each]);
@@ -35,7 +35,7 @@ export function readTraceSettings(variables: Variables): TraceSettings | undefin
   if (endpoint === undefined || isOff) return undefined;
   const [protocolName, protocol] = exporter('PROTOCOL') ?? ['', 'http/protobuf'];
   if (protocol !== 'http/protobuf') {
-    throw wrong(protocolName, protocol, 'http/protobuf, which collectors take on port 4318');
+    throw wrong(protocolName, protocol, 'http/protobuf, which collectors accept on port 4318');
   }
   const [compressionName, compression] = exporter('COMPRESSION') ?? ['', 'none'];
   if (!['gzip', 'none'].includes(compression)) throw wrong(compressionName, compression, 'gzip or none');
@@ -44,7 +44,7 @@ export function readTraceSettings(variables: Variables): TraceSettings | undefin
     url: readEndpoint(...endpoint),
     headers: readPairs(...(exporter('HEADERS') ?? ['', ''])),
     isCompressed: compression === 'gzip',
-    answerMilliseconds: readMilliseconds(...(exporter('TIMEOUT') ?? ['', `${limits.spansExportTimeoutMilliseconds}`])),
+    timeoutMilliseconds: readMilliseconds(...(exporter('TIMEOUT') ?? ['', `${limits.spansExportTimeoutMilliseconds}`])),
     delayMilliseconds: readMilliseconds(
       'OTEL_BSP_SCHEDULE_DELAY',
       variables.OTEL_BSP_SCHEDULE_DELAY || `${limits.spansDelayMilliseconds}`,
@@ -63,7 +63,7 @@ function readEndpoint(name: string, text: string): URL {
   if (url === undefined || !/^https?:$/.test(url.protocol) || url.username + url.password !== '') {
     throw wrong(name, text, 'http://HOST:PORT or https://HOST:PORT');
   }
-  // An endpoint for traces alone is the whole address.
+  // A trace-specific endpoint is used as it is.
   if (name === 'OTEL_EXPORTER_OTLP_ENDPOINT') url.pathname = `${url.pathname.replace(/\/$/, '')}/v1/traces`;
   return url;
 }
@@ -77,8 +77,8 @@ function readPairs(name: string, text: string): Record<string, string> {
       try {
         if (key !== undefined) return [key, decodeURIComponent(value!.trim())];
       } catch {}
-      // The value may be a secret.
-      throw new CairnError('invalid_argument', `${name} is no list of the form name=value,name=value`);
+      // Do not quote the value, which may be a secret.
+      throw new CairnError('invalid_argument', `${name} must have the form name=value,name=value`);
     }),
   );
 }

@@ -1,9 +1,9 @@
-// Calls to an etcd cluster, one member at a time: if a member does not answer, the next is asked. A call that may have
-// taken effect is not repeated, so a write whose connection breaks fails with `unavailable`. Reads, and writes that
-// were never sent, are repeated. Connections are pinged, since a peer that vanished silently would hold calls for ever.
+// Calls an etcd cluster through one member at a time, and fails over to the next. Reads, and writes that were never
+// sent, are retried. A write that may have taken effect is not: it fails with `unavailable`. Connections are pinged,
+// since a silently dead peer would hang calls forever.
 //
-// https://… endpoints are checked against the authorities Node knows (NODE_EXTRA_CA_CERTS adds to them). etcd's own users
-// and passwords are not supported: an etcd with authentication refuses with `invalid_argument` or `permission_denied`.
+// https endpoints are verified against Node's CA store, which NODE_EXTRA_CA_CERTS extends. etcd's user authentication
+// is not supported: such a cluster refuses with `invalid_argument` or `permission_denied`.
 
 import { setMaxListeners } from 'node:events';
 import { type CallOptions, type Client, Code, ConnectError, createClient } from '@connectrpc/connect';
@@ -17,7 +17,7 @@ import { Cluster, KV, Maintenance, Watch } from '../../gen/etcd/etcdserverpb_pb.
 
 export interface EtcdConnection {
   readonly url: string;
-  /** `kv` takes answers of any size; `pages` refuses those that are too large for a page. */
+  /** `kv` accepts responses up to `etcdResponseBytesMax`; `pages` only up to `etcdPageBytesMax`. */
   readonly kv: Client<typeof KV>;
   readonly pages: Client<typeof KV>;
   readonly watch: Client<typeof Watch>;
@@ -49,7 +49,7 @@ export class EtcdClient {
     return this.#closing.signal;
   }
 
-  /** The connection to the member that is asked at present. */
+  /** The connection to the current member. */
   get connection(): EtcdConnection {
     return this.connectionTo(this.#endpoints[this.#current % this.#endpoints.length]!);
   }
@@ -61,12 +61,12 @@ export class EtcdClient {
     return connection;
   }
 
-  /** Turns to the next member, unless another call has already left this one. */
-  leave(connection: EtcdConnection): void {
+  /** Fails over to the next member, unless another call already has. */
+  failOver(connection: EtcdConnection): void {
     if (!this.closing.aborted && connection === this.connection) this.#current += 1;
   }
 
-  /** For calls that change nothing, or that can safely be made twice. */
+  /** For reads and other idempotent calls. */
   read<T>(call: Call<T>): Promise<T> {
     return this.#attempt(call, ({ code }) => code === 'unavailable' || code === 'timeout');
   }
@@ -75,7 +75,7 @@ export class EtcdClient {
     return this.#attempt(call, (error) => failedToConnect(error));
   }
 
-  /** Calls back when one attempt has had its time, for streams, which have no timeout. Returns a function that cancels this. */
+  /** Calls back after the timeout of one attempt, for streams, which have none. Returns a cancel function. */
   afterAttemptTimeout(callback: () => void): () => void {
     return this.#clock.after(limits.etcdAttemptMillisecondsMax, callback);
   }
@@ -86,7 +86,7 @@ export class EtcdClient {
   }
 
   refuseWhenClosed(): void {
-    if (this.closing.aborted) throw new CairnError('unavailable', 'the metadata is closed');
+    if (this.closing.aborted) throw new CairnError('unavailable', 'the metadata store is closed');
   }
 
   close(): void {
@@ -103,7 +103,7 @@ export class EtcdClient {
       } catch (error) {
         this.refuseWhenClosed();
         const failure = etcdError(error);
-        if (failure.code === 'unavailable' || failure.code === 'timeout') this.leave(connection);
+        if (failure.code === 'unavailable' || failure.code === 'timeout') this.failOver(connection);
         if (!mayRepeat(failure) || this.#clock.monotonic() >= deadline) throw failure;
       }
       await this.pause(failures);
@@ -132,13 +132,13 @@ function connect(url: string): EtcdConnection {
 function checkEndpoint(url: string): string {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
   if (parsed === undefined || (parsed.protocol !== 'http:' && parsed.protocol !== 'https:')) {
-    throw new CairnError('invalid_argument', `${JSON.stringify(url)} is no etcd endpoint: expected http://HOST:PORT`);
+    throw new CairnError('invalid_argument', `invalid etcd endpoint ${JSON.stringify(url)}: expected http://HOST:PORT`);
   }
   return parsed.origin;
 }
 
 const codeOf: Readonly<Record<Code, ErrorCode>> = {
-  // Node's HTTP/2 reports broken connections as cancelled calls. Callers check first whether they cancelled the call themselves.
+  // Node's HTTP/2 reports a broken connection as canceled. Callers first check whether they canceled it themselves.
   [Code.Canceled]: 'unavailable',
   [Code.Unknown]: 'unavailable',
   [Code.InvalidArgument]: 'invalid_argument',
@@ -149,7 +149,7 @@ const codeOf: Readonly<Record<Code, ErrorCode>> = {
   [Code.ResourceExhausted]: 'overloaded',
   [Code.FailedPrecondition]: 'failed_precondition',
   [Code.Aborted]: 'unavailable',
-  // The revision has been compacted, or is still to come.
+  // The revision is compacted or in the future.
   [Code.OutOfRange]: 'out_of_range',
   [Code.Unimplemented]: 'unimplemented',
   [Code.Internal]: 'unavailable',
@@ -159,18 +159,18 @@ const codeOf: Readonly<Record<Code, ErrorCode>> = {
   [Code.Unauthenticated]: 'unauthenticated',
 };
 
-/** Codes by etcd's messages, where etcd's own codes say too little. */
-const codeOfWords: readonly (readonly [RegExp, ErrorCode])[] = [
+/** Error codes by message, where etcd's status code is too coarse. */
+const codeByMessage: readonly (readonly [RegExp, ErrorCode])[] = [
   [/database space exceeded/, 'no_space'],
   [/request is too large/, 'too_large'],
   [/larger than configured readMaxBytes/, 'too_large'],
 ];
 
-/** The CairnError for what a call to etcd threw. */
+/** Converts an error from an etcd call to a `CairnError`. */
 export function etcdError(error: unknown): CairnError {
   if (error instanceof CairnError) return error;
   const { code, rawMessage } = ConnectError.from(error);
-  const byWords = codeOfWords.find(([words]) => words.test(rawMessage));
+  const byWords = codeByMessage.find(([words]) => words.test(rawMessage));
   const subject = /no leader|leader changed/.test(rawMessage) ? ({ kind: 'leader', id: '' } as const) : undefined;
   return new CairnError(byWords?.[1] ?? codeOf[code], `etcd: ${rawMessage}`, { cause: error, subject });
 }

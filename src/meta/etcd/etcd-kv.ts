@@ -1,9 +1,9 @@
-// Metadata in an etcd cluster (3.4 and later) that somebody else runs. Checks and page sizes
-// are the same as with the other engines; what etcd does differently is evened out here:
-//   - a transaction's reads see the state before its writes, so they are sent first;
-//   - a page ends early when its values have many bytes, while etcd would send all of them;
-//   - the keys that a delete takes are counted beforehand, in both branches. Keys added in between are deleted, too.
-// The cluster compacts its history as its own operators decide, since others may use it.
+// The metadata engine for an external etcd cluster (3.4 or later). Validation and page sizes match the other engines,
+// and this class hides etcd's differences:
+//   - A transaction's reads must see the state before its writes, so they are sent first.
+//   - A page ends early when its values are large, whereas etcd would send them all.
+//   - The keys of each delete are counted beforehand, in both branches. Keys added in between are deleted too.
+// History compaction is left to the cluster's operators, since other applications may share it.
 
 import type { Clock } from '../../base/clock.js';
 import { CairnError, errorCode } from '../../base/errors.js';
@@ -32,9 +32,9 @@ import { etcdStatus } from './etcd-status.js';
 import { watchEtcd } from './etcd-watch.js';
 
 export interface EtcdKvOptions {
-  /** Members of one cluster, as `http://HOST:PORT`; the first that answers is asked. */
+  /** Members of one cluster, as `http://HOST:PORT`. The first that responds is used. */
   readonly endpoints: readonly string[];
-  /** The prefix of our keys in etcd, 1 to 32 bytes. Keys without it are neither read nor changed. */
+  /** The prefix of Cairn's keys in etcd, 1 to 32 bytes. Other keys are neither read nor changed. */
   readonly prefix: string;
   readonly clock: Clock;
 }
@@ -47,7 +47,7 @@ export class EtcdKv implements KvStore {
   constructor({ endpoints, prefix, clock }: EtcdKvOptions) {
     this.#prefix = textKey(prefix);
     if (prefix === '' || this.#prefix.length > limits.etcdPrefixBytesMax) {
-      throw new CairnError('invalid_argument', `a prefix in etcd has 1 to ${limits.etcdPrefixBytesMax} bytes`);
+      throw new CairnError('invalid_argument', `the etcd prefix must be 1 to ${limits.etcdPrefixBytesMax} bytes`);
     }
     this.#client = new EtcdClient(endpoints, clock);
   }
@@ -63,15 +63,15 @@ export class EtcdKv implements KvStore {
   async range(range: KeyRange, options: RangeOptions = {}): Promise<RangePage> {
     checkRangeRead(range, options);
     const { limit = limits.kvPageCountMax } = options;
-    for (let asked = limit; ; asked = Math.max(1, Math.floor(asked / 8))) {
-      const request = etcdRead(this.#prefix, range, { ...options, limit: asked }, options);
+    for (let pageLimit = limit; ; pageLimit = Math.max(1, Math.floor(pageLimit / 8))) {
+      const request = etcdRead(this.#prefix, range, { ...options, limit: pageLimit }, options);
       try {
         const { kvs, more, header } = await this.#client.read((etcd, call) => etcd.pages.range(request, call));
         const page = new PageBuilder(limit, more);
         for (const item of kvs) page.add(keyValue(this.#prefix, item));
         return { ...page.end(), revision: options.revision ?? Number(header!.revision) };
       } catch (error) {
-        if (errorCode(error) !== 'too_large' || asked === 1) throw error;
+        if (errorCode(error) !== 'too_large' || pageLimit === 1) throw error;
       }
     }
   }
@@ -111,7 +111,7 @@ export class EtcdKv implements KvStore {
     try {
       await this.#client.read((etcd, call) => etcd.kv.compact({ revision: BigInt(revision) }, call));
     } catch (error) {
-      // The revision has been compacted already, which is fine, or it is still to come.
+      // An already compacted revision is fine; a future one is an error.
       if (errorCode(error) !== 'out_of_range' || revision > (await this.status()).revision) throw error;
     }
   }
@@ -129,7 +129,7 @@ export class EtcdKv implements KvStore {
       operation.kind === 'delete' && operation.range.end !== undefined ? this.count(operation.range) : 0,
     );
     if ((await Promise.all(counts)).some((count) => count > limits.kvDeletedCountMax)) {
-      throw new CairnError('too_large', `a delete takes ${limits.kvDeletedCountMax} keys at most`);
+      throw new CairnError('too_large', `a delete may remove at most ${limits.kvDeletedCountMax} keys`);
     }
   }
 }

@@ -1,5 +1,5 @@
-// Translates our types to etcd's and back. Our keys have a prefix in etcd, since others
-// may use it, too. etcd gives revisions as 64-bit numbers; they stay far below 2⁵³.
+// Converts between Cairn's key-value types and etcd's messages. Keys get a prefix, since the cluster may be shared.
+// etcd's revisions are 64-bit, but stay far below 2⁵³.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { concatBytes } from '../../base/bytes.js';

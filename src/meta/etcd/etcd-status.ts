@@ -1,5 +1,5 @@
-// Who leads an etcd cluster, and how far its members are. Each member is asked itself, because etcd's leader does not
-// report what it knows of the others. So a peer's matchIndex is that member's own raft index, or 0 if it does not answer.
+// The status of an etcd cluster: its leader and its members' progress. etcd's leader does not report on its followers,
+// so each member is queried directly. A peer's `matchIndex` is its own Raft index, or 0 if it does not respond.
 
 import type { CallOptions } from '@connectrpc/connect';
 import { limits } from '../../base/limits.js';

@@ -1,6 +1,6 @@
-// A watch of an etcd cluster that outlives connections, members and leaders: it continues after the last revision that it handed
-// out, on the next member, for as long as it takes. If that revision has been compacted meanwhile, it fails with `out_of_range`.
-// A member that is cut off from the others would be silent for ever, so members are told to end watches when they have no leader.
+// An etcd watch that survives connection loss and leader changes: it resumes on the next member after the last
+// delivered revision, and retries indefinitely. It fails with `out_of_range` if that revision has been compacted. It
+// requires a leader, since a partitioned member would otherwise stay silent forever.
 
 import type { MessageInitShape } from '@bufbuild/protobuf';
 import { CairnError, type CairnError as Failure } from '../../base/errors.js';
@@ -28,14 +28,15 @@ export async function* watchEtcd(
     const end = () => stop.abort();
     signal?.addEventListener('abort', end);
     client.closing.addEventListener('abort', end);
-    // A member confirms a watch immediately. Pings do not cover this time: a connection that closes before the call starts fails no call.
+    // A member confirms a watch immediately. Pings cannot replace this timeout: a connection that closes before the
+    // call starts does not fail it.
     const cancelTimeout = client.afterAttemptTimeout(end);
     try {
       for await (const { batches, seen } of readStream(connection, prefix, range, next, stop.signal)) {
         cancelTimeout();
         failures = 0;
         for (const batch of batches) {
-          // A member that gets a snapshot from its leader tells again what it has told (etcd issue 15271).
+          // A member that restores a snapshot from its leader redelivers events (etcd issue 15271).
           if (batch.revision < next) continue;
           refuseWhenOver();
           yield batch;
@@ -48,8 +49,8 @@ export async function* watchEtcd(
     } catch (error) {
       refuseWhenOver();
       const failure = etcdError(error);
-      if (!isPassing(failure)) throw failure;
-      client.leave(connection);
+      if (!isTransient(failure)) throw failure;
+      client.failOver(connection);
       if (endsWhenCutOff) throw failure;
     } finally {
       cancelTimeout();
@@ -61,11 +62,11 @@ export async function* watchEtcd(
   }
 }
 
-function isPassing({ code }: Failure): boolean {
+function isTransient({ code }: Failure): boolean {
   return code === 'unavailable' || code === 'timeout' || code === 'overloaded';
 }
 
-/** The batches that one response completes, and the revision up to which nothing more will come. */
+/** The batches that one response completes, and the revision up to which the watch is known to be complete. */
 interface Progress {
   readonly batches: readonly WatchBatch[];
   readonly seen: number;
@@ -78,13 +79,12 @@ async function* readStream(
   from: number,
   signal: AbortSignal,
 ): AsyncGenerator<Progress> {
-  // etcd lets a watch begin at the very revision that was compacted, although deletions
-  // of that revision may be gone. So the watch begins at the revision before, which etcd
-  // refuses in that case. It never asks for revision 0, which would mean the present.
+  // etcd allows a watch to start at the compacted revision itself, although that revision's deletions may be gone. So
+  // start one revision earlier, which etcd rejects in that case. Never request 0, which means the current revision.
   const startRevision = BigInt(Math.max(1, from - 1));
   const create = { ...etcdRange(prefix, range), startRevision, progressNotify: true, fragment: true };
   const assembler = new BatchAssembler(prefix, from);
-  for await (const response of connection.watch.watch(askOnce(create, signal), {
+  for await (const response of connection.watch.watch(sendOnce(create, signal), {
     signal,
     headers: { hasleader: 'true' },
   })) {
@@ -101,8 +101,8 @@ type WatchCreate = Extract<
   { case: 'createRequest' }
 >['value'];
 
-/** Sends one request, then keeps the stream open until the end, because etcd ends a watch when its requests end. */
-async function* askOnce(
+/** Sends one request and keeps the stream open, because etcd ends a watch when its request stream ends. */
+async function* sendOnce(
   value: WatchCreate,
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof WatchRequestSchema>> {
@@ -111,7 +111,7 @@ async function* askOnce(
   await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 }
 
-/** Puts together the revisions that etcd has split into fragments. */
+/** Reassembles revisions that etcd has split into fragments. */
 class BatchAssembler {
   readonly #prefix: Uint8Array;
   readonly #from: number;
@@ -135,7 +135,7 @@ class BatchAssembler {
       this.#open.events.push(event);
     }
     if (!response.fragment) this.#closeInto(batches);
-    // A response without events tells how far the member is. The first response does not: older changes may still follow it.
+    // An empty response is a progress notification. The first response is not: older changes may still follow it.
     const isProgress = response.events.length === 0 && !response.created && !response.fragment;
     return { batches, seen: isProgress ? Number(response.header?.revision ?? 0n) : 0 };
   }

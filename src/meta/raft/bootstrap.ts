@@ -1,8 +1,9 @@
-// How nodes that know each other by name and address become a group. Each makes its id and tells the others. A node
-// founds the group only when all others have said that they know the same ids. So no two nodes can found different
-// groups, and a node that has lost its disk, and its id with it, is told so instead of being taken for the node it was.
+// Bootstraps a Raft group from nodes that know each other's names and addresses. Each generates its id and sends it to
+// the others. A node creates the group only once all others have confirmed the same set of ids. So two nodes cannot
+// bootstrap different groups, and a node that has lost its disk, and thus its id, is rejected instead of being mistaken
+// for its former self.
 //
-// One founder may have metadata from before, and only that one. It founds the group alone, and the others join it.
+// At most one initial member may have existing metadata. It then bootstraps the group alone, and the others join.
 
 import { hashHex } from '../../base/digest.js';
 import { CairnError } from '../../base/errors.js';
@@ -10,30 +11,30 @@ import { digestBlob } from '../../lib/blake3/hasher.js';
 import { foundingGroup } from '../../lib/raft/recovery.js';
 import { firstVersion, type Group, type Member } from './group.js';
 
-/** What a node has said about itself and about what it knows. */
+/** A node's handshake: its identity and what it knows about the group. */
 export interface Greeting {
   readonly member: Member;
   /** Empty if the node belongs to no group yet. */
   readonly groupId: string;
-  /** The version of the node's group; 0 if it belongs to none. */
+  /** The cluster version of the node's group; 0 if it belongs to none. */
   readonly clusterVersion: number;
-  readonly founders: readonly string[];
-  /** The members the node knows: those of its group, or the founders so far. */
+  readonly initialNames: readonly string[];
+  /** The members of the node's group, or the initial members that it has met so far. */
   readonly members: readonly Member[];
-  /** The node belongs to no group, and has metadata of its own. */
+  /** The node belongs to no group and has existing metadata. */
   readonly hasMetadata: boolean;
 }
 
-export class Founders {
-  /** Sorted; empty for a node that is to join a group. */
+export class Bootstrap {
+  /** The names of the initial members, sorted. Empty for a node that joins an existing group. */
   readonly names: readonly string[];
-  /** This node has metadata that the group is to begin with. */
+  /** Whether this node has existing metadata with which to seed the group. */
   readonly hasMetadata: boolean;
   readonly #self: Member;
   readonly #known = new Map<string, Member>();
-  /** Nodes that have said that they know the same founders as this node. */
+  /** Nodes that have confirmed the same initial members as this node. */
   readonly #agreed = new Set<string>();
-  /** Founders that have metadata. */
+  /** Initial members that have existing metadata. */
   readonly #withMetadata = new Set<string>();
   #hasBegun = false;
   #failure: CairnError | undefined;
@@ -46,27 +47,27 @@ export class Founders {
     this.#known.set(self.name, self);
   }
 
-  /** The founders that are known, including this node. */
+  /** The initial members known so far, including this node. */
   get members(): readonly Member[] {
     return [...this.#known.values()].sort((a, b) => a.id - b.id);
   }
 
-  /** Another founder had metadata and has founded the group, which this node is to join. */
+  /** Whether another initial member has bootstrapped the group from its metadata, so that this node must join. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
 
-  /** Another node has called, or has answered this node. */
-  met({ member, groupId, founders, members, hasMetadata }: Omit<Greeting, 'clusterVersion'>): void {
+  /** Records a greeting from another node's request or response. */
+  met({ member, groupId, initialNames, members, hasMetadata }: Omit<Greeting, 'clusterVersion'>): void {
     const { name, id } = member;
     if (!this.names.includes(name) || name === this.#self.name) return;
-    // The first failure is the one that is reported, and this one says more than other `--peers` do.
+    // Only the first failure is reported, and this one is more specific than a `--peers` mismatch.
     if (groupId !== '') this.#refuseKnownName(member, members);
-    if (founders.join() !== this.names.join()) {
+    if (initialNames.join() !== this.names.join()) {
       this.#fail(
         groupId === ''
-          ? `the --peers of ${name} are ${founders.join(', ') || 'empty'}, and those of this node ${this.names.join(', ')}: give all the same list`
-          : `${name} is in a group already: start this node with --join ${member.address} instead of --peers`,
+          ? `--peers is ${initialNames.join(', ') || 'empty'} on ${name}, but ${this.names.join(', ')} on this node: give every node the same list`
+          : `${name} is already in a group: start this node with --join ${member.address} instead of --peers`,
       );
       return;
     }
@@ -81,9 +82,7 @@ export class Founders {
     if (hasMetadata) this.#withMetadata.add(name);
     if (this.#withMetadata.size > 1) {
       const names = [...this.#withMetadata].sort().join(' and ');
-      this.#fail(
-        `${names} have metadata from before, and a group begins with that of one: empty the others' directories`,
-      );
+      this.#fail(`${names} have existing metadata, but only one initial member may: empty the other data directories`);
     }
     if (groupId !== '') this.#metMember(name, members);
     if (sameIds(members, this.members) || (groupId !== '' && groupId === groupIdOf(this.members)))
@@ -102,13 +101,13 @@ export class Founders {
 
   #metMember(name: string, members: readonly Member[]): void {
     if (this.hasMetadata) {
-      this.#fail(`${name} is in a group already, which cannot take over the metadata that this node has from before`);
+      this.#fail(`${name} is already in a group, which cannot adopt this node's existing metadata`);
     } else if (members.length > 0 && !members.some((other) => other.id === this.#self.id)) this.#hasBegun = true;
   }
 
   /**
-   * The group, once all founders have agreed on it. Never while another one has metadata: that one founds the group. Throws
-   * `failed_precondition` if they never can agree.
+   * Returns the group once all initial members agree on it, unless another node has metadata and so bootstraps it.
+   * Throws `failed_precondition` if they can never agree.
    */
   agreed(): Group | undefined {
     if (this.#failure !== undefined) throw this.#failure;

@@ -1,4 +1,4 @@
-// Commands on the metadata and their outcomes in Protocol Buffers, as the log stores them and as nodes pass them on.
+// The Protocol Buffers encoding of metadata commands and their outcomes, for the Raft log and for forwarding.
 
 import { create, fromBinary, type MessageInitShape, toBinary } from '@bufbuild/protobuf';
 import { CairnError, type ErrorCode, errorCodes } from '../../base/errors.js';
@@ -60,7 +60,7 @@ export function decodeCommand(bytes: Uint8Array): KvCommand {
   try {
     const { command } = fromBinary(CommandSchema, bytes);
     if (command.case === 'compact') return { kind: 'compact', revision: safeNumber(command.value) };
-    if (command.case !== 'transaction') throw new Error('there is nothing in it');
+    if (command.case !== 'transaction') throw new Error('empty command');
     const { compares, success, failure } = command.value;
     return {
       kind: 'txn',
@@ -71,7 +71,7 @@ export function decodeCommand(bytes: Uint8Array): KvCommand {
       },
     };
   } catch (cause) {
-    throw new CairnError('corrupt', 'a command on the metadata cannot be read', { cause });
+    throw new CairnError('corrupt', 'invalid metadata command', { cause });
   }
 }
 
@@ -128,7 +128,7 @@ function operationOf({ operation }: WireOperation): Operation {
       return { kind: 'range', range: rangeOf(range), limit: limit === 0 ? undefined : limit, after, keysOnly };
     }
     default:
-      throw new Error('an operation says what it does');
+      throw new Error('empty operation');
   }
 }
 
@@ -157,7 +157,7 @@ export function outcomeOf(message: CommandResult | undefined): KvOutcome {
       return { succeeded, revision: safeNumber(revision), results: results.map(resultOf) };
     }
     default:
-      throw new CairnError('internal', 'another node gave no answer');
+      throw new CairnError('internal', "the peer's response has no outcome");
   }
 }
 
@@ -197,11 +197,11 @@ function resultOf({ result }: WireResult): OperationResult {
       return { kind: 'range', items, more: result.value.more };
     }
     default:
-      throw new CairnError('internal', 'another node gave no result');
+      throw new CairnError('internal', "the peer's response has no result");
   }
 }
 
 function known<T>(value: T | undefined): T {
-  if (value === undefined) throw new CairnError('invalid_argument', 'something is missing in a message');
+  if (value === undefined) throw new CairnError('invalid_argument', 'a required field is missing');
   return value;
 }

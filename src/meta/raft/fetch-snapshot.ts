@@ -1,4 +1,4 @@
-// Fetches a snapshot into a file, from the node that offered it. Its hash is checked here, and again when it is loaded.
+// Downloads a snapshot from the node that offered it. Its hash is verified here, and again when it is loaded.
 
 import { join } from 'node:path';
 import { hashesEqual, hashHex, toHash } from '../../base/digest.js';
@@ -10,7 +10,7 @@ import type { SnapshotFile } from './snapshot-file.js';
 
 export async function fetchSnapshot(
   client: PeerClient,
-  { index, ...asker }: { readonly groupId: string; readonly from: bigint; readonly index: number },
+  { index, ...caller }: { readonly groupId: string; readonly from: bigint; readonly index: number },
   { fs, directory }: { readonly fs: FileSystem; readonly directory: string },
   signal: AbortSignal,
 ): Promise<SnapshotFile> {
@@ -22,7 +22,7 @@ export async function fetchSnapshot(
   let expectedBytes = 0;
   let bytes = 0;
   try {
-    for await (const part of client.fetchSnapshot({ ...asker, index: BigInt(index) }, { signal })) {
+    for await (const part of client.fetchSnapshot({ ...caller, index: BigInt(index) }, { signal })) {
       if (hash.length === 0) {
         hash = Uint8Array.from(part.hash);
         expectedBytes = Number(part.bytes);
@@ -43,7 +43,7 @@ export async function fetchSnapshot(
   const got = hasher.digest().hash;
   if (bytes !== expectedBytes || !hashesEqual(got, hash)) {
     await fs.remove(temporary);
-    throw new CairnError('corrupt', `the snapshot of ${index} did not come as it was offered`);
+    throw new CairnError('corrupt', `the snapshot at index ${index} does not match its announced size or hash`);
   }
   const path = join(directory, `${index}-${hashHex(got)}.fetched`);
   await fs.rename(temporary, path);

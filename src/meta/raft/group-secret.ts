@@ -1,6 +1,7 @@
-// The secret that closes the peer port. Every call but `Hello` has to name the group's id, in all releases, and the id comes from the
-// random ids of the founders. So the id is the secret: once there are accounts, `Hello` reveals it only to callers that know it. Members
-// have it in their state, however long they were away. A new node gets it from the file that each member keeps.
+// The secret that protects the peer port. In every release, each call but `Hello` must carry the group id, which
+// derives from the random ids of the initial members. So the id serves as the secret: once accounts exist, `Hello`
+// reveals it only to callers that already know it. Members keep it in their state, however long they are down. A new
+// node gets it from a file that every member writes.
 
 import { timingSafeEqual } from 'node:crypto';
 import { basename, join } from 'node:path';
@@ -11,9 +12,9 @@ import type { FileSystem } from '../../lib/log/file-system.js';
 import { replaceFile } from '../../lib/log/replace-file.js';
 import { readSmallFile } from './small-file.js';
 
-/** Of a `Hello` request: the secret. */
+/** The header of a `Hello` request that carries the secret. */
 export const secretHeader = 'cairn-group-secret';
-/** Of a refusal: the path of the member's file, percent-encoded. */
+/** The header of a refusal that carries the percent-encoded path of the member's secret file. */
 const fileHeader = 'cairn-group-secret-file';
 const fileName = 'SECRET';
 
@@ -33,7 +34,7 @@ export async function writeSecretFile(fs: FileSystem, path: string, { secret, po
   if (!(await readSmallFile(fs, path))?.equals(content)) await replaceFile(fs, path, content);
 }
 
-/** `invalid_argument` unless a member has written the file. */
+/** Throws `invalid_argument` unless it is a valid secret file. */
 export async function readSecretFile(fs: FileSystem, path: string): Promise<SecretFile> {
   const bytes = await readSmallFile(fs, path);
   if (bytes === undefined) throw new CairnError('invalid_argument', `${path} does not exist`);
@@ -41,12 +42,12 @@ export async function readSecretFile(fs: FileSystem, path: string): Promise<Secr
     const { secret, port } = JSON.parse(decodeText(bytes)) as SecretFile;
     if (/^[0-9a-f]{16}$/.test(secret) && Number.isInteger(port)) return { secret: String(secret), port };
   } catch {
-    // The error of the parser would quote the file.
+    // The parser's error would quote the secret.
   }
-  throw new CairnError('invalid_argument', `${path} is no copy of raft/${fileName} of a member`);
+  throw new CairnError('invalid_argument', `${path} is not a copy of a member's raft/${fileName}`);
 }
 
-/** Takes the same time wherever the two differ. */
+/** Compares in constant time. */
 export function isSecret(presented: string, secret: string): boolean {
   const [a, b] = [Buffer.from(presented), Buffer.from(secret)];
   return a.length === b.length && timingSafeEqual(a, b);
@@ -54,13 +55,14 @@ export function isSecret(presented: string, secret: string): boolean {
 
 /** The response to a `Hello` without the secret. */
 export function secretRequired(path: string): ConnectError {
-  const message = `the group has accounts and admits only nodes that know its secret: give --join-secret-file with a copy of raft/${fileName} from the data directory of a member`;
+  const message = `the group has accounts, so joining requires its secret: pass --join-secret-file with a copy of raft/${fileName} from a member's data directory`;
   return new ConnectError(message, Code.Unauthenticated, { [fileHeader]: encodeURIComponent(path) });
 }
 
 /**
- * The secret from the file that a refusal names, if the member is on this machine and this user may read its file. The file must be
- * that of the port that was called, so that no other listener can make this node send it the secret of some group.
+ * Reads the secret from the file that a refusal names, if the member is on this machine and the file is readable. The
+ * file must belong to the port that was called, so that another listener cannot trick this node into sending it a
+ * group's secret.
  */
 export async function localSecret(fs: FileSystem, address: string, refusal: ConnectError): Promise<string | undefined> {
   const port = /^(?:127(?:\.\d+){3}|localhost|\[::1\]):(\d+)$/.exec(address)?.[1];

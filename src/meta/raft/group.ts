@@ -1,5 +1,5 @@
-// The group as a host knows it: the state that the core keeps, and the names and addresses of
-// the members. Both are part of the applied state, and change with the entry that changes them.
+// The host's view of the Raft group: the core's group state plus the members' names and addresses. Both are part of the
+// applied state, and change atomically with the entry that changes them.
 
 import { CairnError } from '../../base/errors.js';
 import { decodeConfigChange } from '../../lib/raft/config-change.js';
@@ -16,19 +16,19 @@ export interface Member {
   readonly address: string;
 }
 
-/** The version of entries that every release understands. */
+/** The entry version that every release understands. */
 export const firstVersion = 1;
 
-/** From this version on the group's servers may keep each other's blobs. Release 0.1.0, which would delete them, is refused. */
-export const copiesVersion = 2;
+/** From this version, the group's servers may replicate blobs. It locks out release 0.1.0, which would delete them. */
+export const replicationVersion = 2;
 
-/** The newest version of entries that this release understands. */
+/** The newest entry version that this release understands. */
 export const newestVersion = 2;
 
 export interface Group extends GroupState {
   /** All members, learners included, sorted by id. */
   readonly members: readonly Member[];
-  /** Made when the group is founded; it tells nodes of other groups apart. */
+  /** Generated at bootstrap. Distinguishes this group's nodes from those of other groups. */
   readonly groupId: string;
 }
 
@@ -37,11 +37,11 @@ export function refuseNewer({ clusterVersion }: Pick<Group, 'clusterVersion'>, n
   if (clusterVersion <= versionMax) return;
   throw new CairnError(
     'failed_precondition',
-    `the group writes entries of version ${clusterVersion}, ${name} understands them up to ${versionMax}: it needs a newer release`,
+    `the group writes entries of version ${clusterVersion}, but ${name} supports only up to ${versionMax}: upgrade it to a newer release`,
   );
 }
 
-/** The context of a change of members: names and addresses of the nodes that come. */
+/** Encodes the context of a configuration change: the names and addresses of the nodes being added. */
 export function encodeMembers(members: readonly Member[]): string {
   return JSON.stringify(members.map(({ id, name, address }) => [id, name, address]));
 }
@@ -62,8 +62,8 @@ export function groupAfter(group: Group, entry: Entry): Group {
   return { ...after, members: membersOf(after.configuration).flatMap((id) => known.get(id) ?? []) };
 }
 
-/** `already_exists` if another member has the name. Two voters of one name would need a larger majority than the nodes can give. */
-export function refuseNamesake(members: readonly Member[], { id, name }: Member): void {
+/** Throws `already_exists` if another member has the name. Two voters for one node would inflate the quorum. */
+export function refuseDuplicateName(members: readonly Member[], { id, name }: Member): void {
   if (!members.some((member) => member.name === name && member.id !== id)) return;
   throw new CairnError(
     'already_exists',

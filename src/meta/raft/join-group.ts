@@ -1,107 +1,113 @@
-// How a node comes into its group: it founds one with others, or finds the one that it is to join and asks to be taken in.
+// How a node enters its Raft group: it bootstraps one with its peers, or finds an existing one and asks to join.
 
 import { sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import { joiningGroup } from '../../lib/raft/recovery.js';
-import type { Founders } from './bootstrap.js';
-import { type Group, type Member, refuseNamesake, refuseNewer } from './group.js';
-import type { Founding } from './kv-state-machine.js';
-import { askForChange, findGroup, meetFounders, type PeerWay } from './peer-calls.js';
+import type { Bootstrap } from './bootstrap.js';
+import { type Group, type Member, refuseDuplicateName, refuseNewer } from './group.js';
+import type { InitialState } from './kv-state-machine.js';
+import { bootstrapGroup, findGroup, type PeerContext, requestChange } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';
 
-export interface NewcomerOptions {
-  /** The name that the operator gives the node. The node keeps it. */
+export interface JoinOptions {
+  /** The node's name, chosen by the operator. It cannot change later. */
   readonly name: string;
-  /** The nodes that found a group together, including this one. */
+  /** The initial members of a new group, including this node. */
   readonly founders: readonly { readonly name: string; readonly address: string }[];
-  /** Addresses of members of a group to join instead. */
+  /** Addresses of members of an existing group to join instead. */
   readonly join: readonly string[];
-  /** False for a node that learns everything, and leaves the votes to others. */
+  /** False for a node that stays a learner. */
   readonly votes: boolean;
 }
 
-export interface Newcomer {
-  readonly options: NewcomerOptions;
-  /** See `RaftNodeParts`. */
+export interface JoinContext {
+  readonly options: JoinOptions;
+  /** See `RaftNodeDeps`. */
   readonly metadata: string | undefined;
-  readonly way: PeerWay;
-  readonly founders: Founders;
-  /** The newest version of entries that this node understands. */
+  readonly context: PeerContext;
+  readonly bootstrap: Bootstrap;
+  /** The newest entry version that this node understands. */
   readonly versionMax: number;
 }
 
-/** Resolves when it is known which group the node belongs to. Without an answer of the others it waits. */
-export async function findPlace({ options, metadata, way, founders, versionMax }: Newcomer): Promise<Founding> {
+/** Resolves once the node knows which group it belongs to. Waits indefinitely for the other nodes. */
+export async function resolveGroup({
+  options,
+  metadata,
+  context,
+  bootstrap,
+  versionMax,
+}: JoinContext): Promise<InitialState> {
   if (!options.votes && options.join.length === 0 && options.founders.length < 2) {
     throw new CairnError(
       'failed_precondition',
-      `${options.name} is no master, so it needs others that are: name one of them with --join`,
+      `${options.name} is not a master, so it cannot start a group alone: name a master with --join`,
     );
   }
   if (options.join.length === 0) {
-    const group = await meetFounders(way, founders, options.founders);
+    const group = await bootstrapGroup(context, bootstrap, options.founders);
     if (group !== undefined) return { group, metadata };
   } else if (metadata !== undefined) {
     throw new CairnError(
       'failed_precondition',
-      `${metadata} has metadata from before, which a node that joins cannot bring along: let it join with an empty directory`,
+      `${metadata} has existing metadata, which a joining node cannot bring into the group: join with an empty directory`,
     );
   }
-  let found = await findGroup(way, founders, doorsOf(options));
-  if (found.members.some(({ name, id }) => name === way.self.name && id !== way.self.id)) {
+  let found = await findGroup(context, bootstrap, joinAddressesOf(options));
+  if (found.members.some(({ name, id }) => name === context.self.name && id !== context.self.id)) {
     // The member that has responded may not have applied a removal yet.
-    await sleep(way.clock, limits.raftSilentPeerMilliseconds, way.signal);
-    found = await findGroup(way, founders, doorsOf(options));
+    await sleep(context.clock, limits.raftSilentPeerMilliseconds, context.signal);
+    found = await findGroup(context, bootstrap, joinAddressesOf(options));
   }
   const { groupId, clusterVersion, members } = found;
-  refuseNamesake(members, way.self);
+  refuseDuplicateName(members, context.self);
   refuseNewer({ clusterVersion }, options.name, versionMax);
   return { group: { ...joiningGroup, members: [], groupId } };
 }
 
-/** Addresses of nodes that this one may join. */
-function doorsOf({ join, founders, name }: NewcomerOptions): readonly string[] {
-  return join.length > 0 ? join : founders.filter((founder) => founder.name !== name).map(({ address }) => address);
+/** The addresses through which this node may join. */
+function joinAddressesOf({ join, founders, name }: JoinOptions): readonly string[] {
+  return join.length > 0 ? join : founders.filter((peer) => peer.name !== name).map(({ address }) => address);
 }
 
-export interface EnteringDeps {
-  /** As this node has it. */
+export interface RequestJoinDeps {
+  /** This node's current view of the group. */
   group(): Group;
-  /** Told who the members are, before the group's own state is here. */
+  /** Reports the members, before the group's state has been replicated to this node. */
   met(members: readonly Member[]): void;
   onRefused(error: unknown): void;
 }
 
-/** Asks to be taken in until the group has done so. */
-export async function askToEnter(
-  { options, way, founders, versionMax }: Newcomer,
-  { group, met, onRefused }: EnteringDeps,
+/** Requests to be added as a learner, and retries until this node has received the group's configuration. */
+export async function requestJoin(
+  { options, context, bootstrap, versionMax }: JoinContext,
+  { group, met, onRefused }: RequestJoinDeps,
 ): Promise<void> {
-  const doors = doorsOf(options);
-  while (!way.signal.aborted && group().configuration.voters.length === 0) {
+  const addresses = joinAddressesOf(options);
+  while (!context.signal.aborted && group().configuration.voters.length === 0) {
     try {
-      const { members } = await findGroup(way, founders, doors);
+      const { members } = await findGroup(context, bootstrap, addresses);
       met(members);
-      await askForChange(way, doors, group().groupId, [{ kind: 'learner', member: way.self, versionMax }]);
+      await requestChange(context, addresses, group().groupId, [{ kind: 'learner', member: context.self, versionMax }]);
     } catch (error) {
       onRefused(error);
     }
-    await sleep(way.clock, limits.raftJoinMilliseconds);
+    await sleep(context.clock, limits.raftJoinMilliseconds);
   }
 }
 
 /**
- * Asks to become what this node is to be: a voter, which the leader refuses until the node has caught up, or a learner, which the group
- * refuses to its last voter.
+ * Requests this node's configured role until it has it. The leader refuses to promote a learner until it has caught up,
+ * and to demote the last voter.
  */
-export async function settleVote(
-  { options, way, versionMax }: Newcomer,
+export async function requestRole(
+  { options, context, versionMax }: JoinContext,
   group: () => Group,
   change: (changes: readonly MemberRequest[]) => Promise<unknown>,
 ): Promise<void> {
   const kind = options.votes ? 'voter' : 'learner';
-  const { self, signal, clock } = way;
+  const { self, signal, clock } = context;
   while (!signal.aborted) {
     const { voters, learners } = group().configuration;
     if ((options.votes ? voters : learners).includes(self.id)) return;

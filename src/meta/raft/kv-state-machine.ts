@@ -1,10 +1,10 @@
-// The metadata as the state machine of a Raft group: committed commands go into a `KvState`, and the group's own
-// state goes to the disk in the same step. A snapshot from another node is loaded into a database of its own beside
-// the present one; a pointer file, replaced in one step, names the database that counts. Layout of the directory:
-//   CURRENT        the name of the database that counts
+// The metadata as a Raft state machine. Committed commands are applied to a `KvState`, atomically with the group's
+// state. A fetched snapshot is loaded into a new database, and an atomically replaced pointer file then switches to it.
+// Directory layout:
+//   CURRENT        the name of the active database
 //   <number>/      a database
-//   taken-over/    a database that was kept by this machine alone, on its way to be the first
-//   snapshots/     snapshots made here, and those fetched from other nodes
+//   taken-over/    a single-node database that is being adopted as the first one
+//   snapshots/     snapshots taken here or fetched from other nodes
 
 import { join } from 'node:path';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -25,10 +25,10 @@ import { type Group, groupAfter } from './group.js';
 import { decodeGroup, encodeGroup } from './raft-messages.js';
 import { readSmallFile } from './small-file.js';
 import { loadSnapshot, type SnapshotFile, writeSnapshot } from './snapshot-file.js';
-import type { SnapshotShelf } from './snapshot-store.js';
-import { settleTaken, takeOver } from './take-over.js';
+import type { SnapshotStore } from './snapshot-store.js';
+import { finishTakeOver, takeOver } from './take-over.js';
 
-/** Of the database that a node begins with. */
+/** The number of a node's first database. */
 const firstNumber = 1;
 
 const groupKey = Buffer.from('m/group');
@@ -36,11 +36,11 @@ const groupKey = Buffer.from('m/group');
 export interface StateMachineDeps {
   readonly fs: FileSystem;
   readonly directory: string;
-  readonly shelf: SnapshotShelf;
+  readonly snapshots: SnapshotStore;
   readonly clock: Clock;
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
-  /** `state` has been replaced: whatever was read from the old one may be out of date. */
+  /** Called when a snapshot has replaced `state`. Anything read from the old one may be stale. */
   readonly onReplaced: () => void;
   /** The group's members, or their addresses, have changed. */
   readonly onGroup: (group: Group) => void;
@@ -48,10 +48,10 @@ export interface StateMachineDeps {
   readonly refuse: (group: Group) => void;
 }
 
-/** What a group begins with. */
-export interface Founding {
+/** The initial state of a node. */
+export interface InitialState {
   readonly group: Group;
-  /** A database to take over, of metadata that this machine has kept alone. Undefined: the group begins with nothing. */
+  /** A single-node database to adopt. If undefined, the metadata starts empty. */
   readonly metadata?: string | undefined;
 }
 
@@ -72,26 +72,27 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     this.#group = group;
   }
 
-  /** `found` is called for the group that an empty directory begins with. */
-  static async open(deps: StateMachineDeps, found: () => Promise<Founding>): Promise<KvStateMachine> {
+  /** `initialize` is called only if the directory is empty, and provides the initial state. */
+  static async open(deps: StateMachineDeps, initialize: () => Promise<InitialState>): Promise<KvStateMachine> {
     const { fs, directory } = deps;
-    const settle = () => settleTaken(fs, directory, `${firstNumber}`, () => writePointer(fs, directory, firstNumber));
+    const settle = () =>
+      finishTakeOver(fs, directory, `${firstNumber}`, () => writePointer(fs, directory, firstNumber));
     await fs.makeDirectory(directory);
     await settle();
     const number = await readPointer(fs, directory);
-    // These databases were being filled when the process stopped.
+    // Remove inactive databases left by a crash during a snapshot install.
     for (const name of await fs.list(directory)) {
       if (/^\d+$/.test(name) && Number(name) !== number) await fs.removeDirectory(join(directory, name));
     }
-    const founding = number === undefined ? await found() : undefined;
-    const rows = founding === undefined ? [] : [{ key: groupKey, value: encodeGroup(founding.group) }];
-    if (founding?.metadata !== undefined) {
-      await takeOver({ fs, from: founding.metadata, directory, rows, level: levelOptions(deps) });
+    const initial = number === undefined ? await initialize() : undefined;
+    const rows = initial === undefined ? [] : [{ key: groupKey, value: encodeGroup(initial.group) }];
+    if (initial?.metadata !== undefined) {
+      await takeOver({ fs, from: initial.metadata, directory, rows, level: levelOptions(deps) });
       await settle();
     }
     const current = await openDatabase(deps, number ?? firstNumber);
     try {
-      if (founding !== undefined && founding.metadata === undefined) {
+      if (initial !== undefined && initial.metadata === undefined) {
         await current.db.write(rows);
         await writePointer(fs, directory, firstNumber);
       }
@@ -108,17 +109,19 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     return this.#current.state;
   }
 
-  /** The group after the entry that was applied last. */
+  /** The group after the last applied entry. */
   get group(): Group {
     return this.#group;
   }
 
   get durableIndex(): number {
-    return Math.max(this.state.durableIndex, this.#foundedIndex());
+    return Math.max(this.state.durableIndex, this.#initialIndex());
   }
 
-  /** The founding, or the snapshot that this node joined with, counts as an entry that was never applied. */
-  #foundedIndex(): number {
+  /**
+   * The bootstrap state, or the snapshot that this node joined with, counts as an entry although it was never applied.
+   */
+  #initialIndex(): number {
     return this.state.appliedIndex === 0 ? this.#group.index : 0;
   }
 
@@ -127,7 +130,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     known: (results: readonly KvOutcome[]) => void,
     done: (error: CairnError | undefined, results: readonly KvOutcome[]) => void,
   ): void {
-    // The entries are safe in the log, and wait there until the disk has room for their changes.
+    // The entries are durable in the log, so on a full disk it is safe to wait and retry.
     const whenFull = () => sleep(this.#deps.clock, limits.diskRetryMilliseconds);
     this.#apply(batch, known, whenFull).then(
       (outcomes) => done(undefined, outcomes),
@@ -148,7 +151,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
       group = groupAfter(group, entry);
       groups.set(entry.index, group);
     }
-    assert(group.index === after.index, 'the host counts as the core does');
+    assert(group.index === after.index, 'the host and the core agree on the applied index');
     this.#deps.refuse(group);
     const commands = entries.map(({ index, kind, data }) => ({
       index,
@@ -158,9 +161,9 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     const rowsAt = (index: number) => [{ key: groupKey, value: encodeGroup(groups.get(index) ?? before) }];
     const outcomes: KvOutcome[] = [];
     while (outcomes.length < entries.length) {
-      const tell = outcomes.length === 0 ? known : undefined;
+      const onKnown = outcomes.length === 0 ? known : undefined;
       try {
-        outcomes.push(...(await this.state.apply(commands.slice(outcomes.length), rowsAt, tell)));
+        outcomes.push(...(await this.state.apply(commands.slice(outcomes.length), rowsAt, onKnown)));
       } catch (error) {
         if (whenFull === undefined || errorCode(error) !== 'no_space') throw error;
         await whenFull();
@@ -171,16 +174,16 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
     return outcomes;
   }
 
-  /** Applies those entries of a log that have not been applied yet, whether they were committed or not. */
+  /** Applies all unapplied entries, committed or not. For disaster recovery. */
   async applyAll(entries: readonly Entry[]): Promise<void> {
     const left = entries.filter(({ index }) => index > this.#group.index);
     for (let at = 0; at < left.length; at += limits.kvBatchCountMax) {
-      const some = left.slice(at, at + limits.kvBatchCountMax);
-      await this.#apply({ entries: some, after: some.reduce(groupAfter, this.#group) }, () => {});
+      const batch = left.slice(at, at + limits.kvBatchCountMax);
+      await this.#apply({ entries: batch, after: batch.reduce(groupAfter, this.#group) }, () => {});
     }
   }
 
-  /** Replaces the group's state that the entries have led to. Durable when it resolves. */
+  /** Overwrites the group's state. Durable when it resolves. */
   async rewriteGroup(group: Group): Promise<void> {
     await this.#current.db.write([{ key: groupKey, value: encodeGroup(group) }]);
     this.#group = group;
@@ -194,11 +197,11 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
   }
 
   async #makeSnapshot(): Promise<GroupState> {
-    const { fs, shelf } = this.#deps;
+    const { fs, snapshots } = this.#deps;
     const reader = await this.#current.db.snapshot();
     try {
       const group = await readGroup(reader);
-      shelf.put(group.index, await writeSnapshot(fs, shelf.directory, group.index, reader));
+      snapshots.put(group.index, await writeSnapshot(fs, snapshots.directory, group.index, reader));
       return coreState(group);
     } finally {
       await reader.close();
@@ -222,7 +225,7 @@ export class KvStateMachine implements RaftStateMachine<KvOutcome, SnapshotFile>
       await loadSnapshot(fs, fetched, db);
       group = await readGroup(db);
       if (group.index !== index || group.term !== term) {
-        throw new CairnError('corrupt', `the snapshot is of ${group.index}, not of ${index}`);
+        throw new CairnError('corrupt', `the snapshot is at index ${group.index}, expected ${index}`);
       }
       refuse(group);
     } finally {
@@ -250,7 +253,7 @@ function coreState({ index, term, configuration, clusterVersion }: Group): Group
 
 async function readGroup(reader: RowReader): Promise<Group> {
   const [row] = await reader.getMany([groupKey]);
-  if (row === undefined) throw new CairnError('corrupt', 'the metadata does not say which group it is of');
+  if (row === undefined) throw new CairnError('corrupt', 'the metadata has no Raft group state');
   return decodeGroup(row);
 }
 
@@ -270,7 +273,7 @@ async function readPointer(fs: FileSystem, directory: string): Promise<number | 
   if (bytes === undefined) return undefined;
   const number = Number(`${bytes}`);
   if (!Number.isSafeInteger(number) || number < 1) {
-    throw new CairnError('corrupt', `${join(directory, pointerName)} names no database`);
+    throw new CairnError('corrupt', `${join(directory, pointerName)} does not name a database`);
   }
   return number;
 }

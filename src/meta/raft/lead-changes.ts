@@ -1,18 +1,18 @@
-// Changes of the group that its leader begins: of its members, and of the version that they must understand.
+// Membership changes and cluster version upgrades, as run on the leader.
 
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import type { RaftDriver } from '../../lib/raft/raft-driver.js';
 import type { KvOutcome } from '../apply-entries.js';
-import { encodeMembers, type Group, newestVersion, refuseNamesake, refuseNewer } from './group.js';
+import { encodeMembers, type Group, newestVersion, refuseDuplicateName, refuseNewer } from './group.js';
 import type { MemberRequest } from './peer-service.js';
 import { noLeader, settled } from './proposal-outcome.js';
 
 type Leader = Pick<RaftDriver<KvOutcome, unknown>, 'status' | 'changeMembers' | 'raiseVersion'>;
 
-/** Resolves when the group has applied them. `failed_precondition` when a new voter has yet to catch up. */
-export async function leadChangeOfMembers(
+/** Resolves once the changes are applied. Throws `failed_precondition` if a new voter has not caught up. */
+export async function changeMembersAsLeader(
   leader: Leader,
   group: Group,
   changes: readonly MemberRequest[],
@@ -22,12 +22,16 @@ export async function leadChangeOfMembers(
     if (kind === 'update' && !group.members.some(({ id }) => id === member.id)) {
       throw new CairnError('not_found', `${member.name} was removed from the group`);
     }
-    if (kind !== 'remove' && !group.members.some(({ id }) => id === member.id)) refuseNamesake(group.members, member);
+    if (kind !== 'remove' && !group.members.some(({ id }) => id === member.id))
+      refuseDuplicateName(group.members, member);
     if (kind !== 'remove') refuseNewer(group, member.name, versionMax);
     if (kind !== 'voter') continue;
     const match = peers.find(({ id }) => id === member.id)?.match ?? 0;
     if (commit - match > limits.raftVoterLagMax) {
-      throw new CairnError('failed_precondition', `${member.name} has yet to catch up: it is at ${match} of ${commit}`);
+      throw new CairnError(
+        'failed_precondition',
+        `${member.name} has not caught up: it is at index ${match} of ${commit}`,
+      );
     }
   }
   const change = {
@@ -41,7 +45,7 @@ export async function leadChangeOfMembers(
 }
 
 /** See `RaftNode.raiseVersion`. */
-export async function leadRaiseOfVersion(leader: Leader, group: Group, version: number): Promise<void> {
+export async function raiseVersionAsLeader(leader: Leader, group: Group, version: number): Promise<void> {
   if (group.clusterVersion >= version) return;
   const { role, peers } = leader.status();
   if (role !== 'leader') throw noLeader();
@@ -49,11 +53,11 @@ export async function leadRaiseOfVersion(leader: Leader, group: Group, version: 
   const namesOf = (some: typeof peers) => some.map(({ id }) => nameOf(id)).join(', ');
   const older = peers.filter(({ versionMax }) => versionMax > 0 && versionMax < version);
   if (older.length > 0) {
-    throw new CairnError('failed_precondition', `a newer release is needed first on ${namesOf(older)}`);
+    throw new CairnError('failed_precondition', `upgrade these nodes to a newer release first: ${namesOf(older)}`);
   }
   const unheard = peers.filter(({ versionMax }) => versionMax === 0);
   if (unheard.length > 0) {
-    throw new CairnError('unavailable', `it is not known yet of which release these are: ${namesOf(unheard)}`);
+    throw new CairnError('unavailable', `these nodes have not reported their release yet: ${namesOf(unheard)}`);
   }
   await new Promise<KvOutcome>((resolve, reject) => leader.raiseVersion(version, settled(resolve, reject)));
 }

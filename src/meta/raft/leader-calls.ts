@@ -1,10 +1,10 @@
-// What only the leader of the group can do: it is done here while this node leads, and passed on to the leader otherwise.
+// Routes leader-only operations: runs them locally if this node leads, and forwards them to the leader otherwise.
 
 import type { CallOptions } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
-import { type NodeId, nobody } from '../../lib/raft/node-id.js';
+import { type NodeId, noNode } from '../../lib/raft/node-id.js';
 import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { callPeer, type PeerClient } from './peer-calls.js';
 import { noLeader } from './proposal-outcome.js';
@@ -12,13 +12,13 @@ import { noLeader } from './proposal-outcome.js';
 export interface LeaderCallsDeps {
   readonly clock: Clock;
   status(): Pick<RaftStatus, 'role' | 'leader'>;
-  /** Undefined while it is not known where the node is. */
+  /** Returns undefined while the node's address is unknown. */
   clientOf(id: NodeId): PeerClient | undefined;
 }
 
 export class LeaderCalls {
   readonly #deps: LeaderCallsDeps;
-  /** Calls that wait for an answer of this leader. It may hang, and the group have another one by now. */
+  /** Forwarded calls in flight, with their target. That leader may hang and have been replaced. */
   readonly #waiting = new Map<AbortController, NodeId>();
   #isClosed = false;
 
@@ -26,11 +26,14 @@ export class LeaderCalls {
     this.#deps = deps;
   }
 
-  /** Calls `here` while this node leads, `there` otherwise. Tries again for a while as long as nothing can have happened. */
+  /**
+   * Calls `here` if this node leads, otherwise `there`. Retries until a deadline while the call cannot have taken
+   * effect.
+   */
   async call<T>(
     here: () => Promise<T>,
     there: (client: PeerClient, options: CallOptions) => Promise<T>,
-    isRefused: (answer: T) => boolean = () => false,
+    isRefused: (response: T) => boolean = () => false,
   ): Promise<T> {
     const { clock, status, clientOf } = this.#deps;
     const deadline = clock.monotonic() + limits.raftCallMillisecondsMax;
@@ -47,18 +50,18 @@ export class LeaderCalls {
         }
       } else if (client !== undefined) {
         const timeoutMs = Math.max(1, Math.ceil(deadline - clock.monotonic()));
-        const called = await this.#ask(leader, (signal) => there(client, { timeoutMs, signal }));
-        if (called !== undefined && !isRefused(called.answer)) return called.answer;
+        const called = await this.#forward(leader, (signal) => there(client, { timeoutMs, signal }));
+        if (called !== undefined && !isRefused(called.response)) return called.response;
       }
       if (this.#isClosed || clock.monotonic() >= deadline) throw refusal ?? noLeader();
       await sleep(clock, limits.raftRetryMilliseconds);
     }
   }
 
-  async #ask<T>(
+  async #forward<T>(
     leader: NodeId,
     call: (signal: AbortSignal) => Promise<T>,
-  ): Promise<{ readonly answer: T } | undefined> {
+  ): Promise<{ readonly response: T } | undefined> {
     if (this.#isClosed) return undefined;
     const ending = new AbortController();
     const { signal } = ending;
@@ -72,14 +75,14 @@ export class LeaderCalls {
     }
   }
 
-  /** To be called now and then with who leads: ends calls to those who did before. */
+  /** Call periodically with the current leader. Aborts calls to former leaders. */
   endOthers(leader: NodeId): void {
-    if (leader !== nobody) this.#end((to) => to !== leader, 'the leader was replaced before it answered');
+    if (leader !== noNode) this.#end((to) => to !== leader, 'the leader changed before it responded');
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#end(() => true, 'this node is being stopped');
+    this.#end(() => true, 'this node is shutting down');
   }
 
   #end(isMeant: (to: NodeId) => boolean, reason: string): void {

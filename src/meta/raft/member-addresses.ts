@@ -1,18 +1,19 @@
-// Where the members of a group are. The group records each member's address, but it can change that record only with a quorum, which
-// members that have moved cannot form at their old addresses. So what a member reports about itself counts before the record: in the
-// hail of its stream, or in response to a hello at an address from `--peers` or `--join`. The member then has the record corrected.
+// Tracks the members' addresses. The group records them, but updating the record needs a quorum, which members that
+// have moved cannot form at their old addresses. So a member's own report overrides the record: from the first message
+// of its stream, or from its response to `Hello` at a `--peers` or `--join` address. The member then has the record
+// corrected.
 
 import { sleep } from '../../base/clock.js';
 import { CairnError } from '../../base/errors.js';
 import { limits } from '../../base/limits.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import type { Group } from './group.js';
-import { askForChange, identify, type PeerWay } from './peer-calls.js';
+import { identify, type PeerContext, requestChange } from './peer-calls.js';
 import type { MemberRequest } from './peer-service.js';
 
 export class MemberAddresses {
   readonly #group: () => Group | undefined;
-  /** Each with the address that the group had recorded at that time: a newer record replaces the report. */
+  /** Each report, with the address on record at the time. A newer record supersedes the report. */
   readonly #reported = new Map<NodeId, { readonly address: string; readonly recorded: string | undefined }>();
 
   constructor(group: () => Group | undefined) {
@@ -34,8 +35,8 @@ export class MemberAddresses {
 }
 
 export interface OwnAddressDeps {
-  /** `self` has the address that the flags of this start give. */
-  readonly way: PeerWay;
+  /** `self` has the address given by the current flags. */
+  readonly context: PeerContext;
   readonly group: () => Group;
   /** Addresses from `--peers` and `--join`. */
   readonly hints: readonly string[];
@@ -43,22 +44,22 @@ export interface OwnAddressDeps {
 }
 
 /**
- * The address of a node that starts again. `isAdvertised`: the operator has given it. `failed_precondition` if another process is
- * running as this node, which must be found out before this one votes.
+ * Chooses the address of a restarting node. `isAdvertised` means that the operator set it explicitly. Throws
+ * `failed_precondition` if another process is running as this node, which must be detected before this one votes.
  */
 export async function chooseOwnAddress(
-  { way, group, hints, logger }: OwnAddressDeps,
+  { context, group, hints, logger }: OwnAddressDeps,
   { incarnation, isAdvertised }: { readonly incarnation: string; readonly isAdvertised: boolean },
 ): Promise<string> {
-  const { id, name, address } = way.self;
+  const { id, name, address } = context.self;
   const { members } = group();
   const recorded = members.find((member) => member.id === id)?.address;
   if (recorded === undefined) return address;
-  const asked = new Set([...members.map((member) => member.address), ...hints]);
-  const found = await identify(way, asked);
-  // The others may know of a move that came after this directory was copied.
-  const elsewhere = found.flatMap((peer) => peer.members).filter((one) => one.id === id && !asked.has(one.address));
-  found.push(...(await identify(way, new Set(elsewhere.map((member) => member.address)))));
+  const probed = new Set([...members.map((member) => member.address), ...hints]);
+  const found = await identify(context, probed);
+  // The other members may know of a move that happened after this directory was copied.
+  const elsewhere = found.flatMap((peer) => peer.members).filter((one) => one.id === id && !probed.has(one.address));
+  found.push(...(await identify(context, new Set(elsewhere.map((member) => member.address)))));
   const own = found.filter(({ member }) => member.id === id);
   const twin = own.find((process) => process.incarnation !== incarnation);
   if (twin !== undefined) {
@@ -70,7 +71,7 @@ export async function chooseOwnAddress(
   }
   const isStillThere = own.some(({ at }) => at === recorded);
   const isWildcard = /^(0\.0\.0\.0|\[?::\]?):\d+$/.test(address);
-  // The recorded address may be a host name that the certificate of this node is made for.
+  // Prefer the recorded address: it may be the host name in this node's certificate.
   const chosen = !isAdvertised && (isStillThere || isWildcard) ? recorded : address;
   if (chosen === recorded && !isStillThere) {
     logger.warn({}, `${name} cannot reach itself at ${recorded}: if it has moved, give --peer-advertise HOST:PORT`);
@@ -85,26 +86,29 @@ export interface FollowAddressesDeps extends OwnAddressDeps {
   readonly change: (changes: readonly MemberRequest[]) => Promise<unknown>;
 }
 
-/** Looks for the members at the hints while there is no leader, and keeps the group's record of this node right. Never rejects. */
+/**
+ * While there is no leader, probes the hints for members. Also keeps this node's recorded address current. Never
+ * rejects.
+ */
 export async function followAddresses(deps: FollowAddressesDeps): Promise<void> {
-  const { way, group, hints, addresses, hasLeader, change, logger } = deps;
-  const { self, signal, clock } = way;
+  const { context, group, hints, addresses, hasLeader, change, logger } = deps;
+  const { self, signal, clock } = context;
   let lastFailure: string | undefined;
   while (!signal.aborted) {
-    for (const { member } of hasLeader() ? [] : await identify(way, new Set(hints))) {
+    for (const { member } of hasLeader() ? [] : await identify(context, new Set(hints))) {
       addresses.report(member.id, member.address);
     }
     const { members, groupId } = group();
     const recorded = members.find(({ id }) => id === self.id)?.address ?? self.address;
     if (recorded !== self.address) {
-      // The leader cannot reach a learner that has moved, so only another member can pass the request on.
+      // The leader cannot reach a learner that has moved, so another member must forward the request.
       const others = members.flatMap(({ id }) => (id === self.id ? [] : (addresses.of(id) ?? [])));
       const changes = [{ kind: 'update', member: self, versionMax: deps.versionMax }] as const;
       try {
-        await (hasLeader() || others.length === 0 ? change(changes) : askForChange(way, others, groupId, changes));
+        await (hasLeader() || others.length === 0 ? change(changes) : requestChange(context, others, groupId, changes));
         logger.info({}, `the address of ${self.name} has changed from ${recorded} to ${self.address}`);
       } catch (err) {
-        const message = `the group has not recorded yet that ${self.name} has moved from ${recorded} to ${self.address}`;
+        const message = `the move of ${self.name} from ${recorded} to ${self.address} is not recorded yet; retrying`;
         if (String(err) !== lastFailure && !signal.aborted) logger.warn({ err }, message);
         lastFailure = String(err);
       }

@@ -1,23 +1,23 @@
-// Who belongs to a Raft group, as operators see and change it.
+// The operator's interface for listing and changing the members of a Raft group.
 
 import { CairnError } from '../../base/errors.js';
-import { copiesVersion, type Group, type Member } from './group.js';
+import { type Group, type Member, replicationVersion } from './group.js';
 import type { RaftNode } from './raft-node.js';
 
 export interface MemberInfo extends Member {
-  /** False for a learner: a data node, or one that has yet to catch up. */
+  /** False for a learner: a data node, or a node that is still catching up. */
   readonly isVoter: boolean;
 }
 
 export interface Members {
   list(): Promise<readonly MemberInfo[]>;
-  /** Removes a member for good. Throws `not_found` if no member has this name. Resolves with the members that are left. */
+  /** Removes a member permanently, and resolves with the remaining ones. Throws `not_found` for an unknown name. */
   remove(name: string): Promise<readonly MemberInfo[]>;
-  /** Hands leadership over. Throws `failed_precondition` if this node does not lead, or the named member has no vote. */
+  /** Throws `failed_precondition` if this node is not the leader, or the named member is not a voter. */
   transferLeadership(name: string): Promise<void>;
   /**
-   * Has the group refuse servers, for good, of releases that know nothing of copies. `failed_precondition` names members that are
-   * of such a release, `unavailable` those that have not been heard of.
+   * Permanently locks out releases that do not support blob replication. Throws `failed_precondition` naming members on
+   * such a release, or `unavailable` naming those that have not reported theirs.
    */
   requireReplicas(): Promise<void>;
 }
@@ -27,23 +27,26 @@ export function membersOf(node: RaftNode): Members {
     const member = node.group?.members.find((each) => each.name === name);
     if (member !== undefined) return member;
     const subject = { kind: 'node', id: name } as const;
-    throw new CairnError('not_found', `no member of the group is called ${JSON.stringify(name)}`, { subject });
+    throw new CairnError('not_found', `the group has no member named ${JSON.stringify(name)}`, { subject });
   };
   return {
     list: async () => listed(node.group),
     async remove(name) {
-      // Release 0.2.0 admitted a second member of a name. The one that lags most has no node behind it.
-      const namesakes = node.group?.members.filter((each) => each.name === name && each.id !== node.self.id) ?? [];
-      const progress = namesakes.length > 1 ? await node.progress() : [];
+      // Release 0.2.0 allowed duplicate member names. The duplicate that lags most is the one without a live node.
+      const duplicates = node.group?.members.filter((each) => each.name === name && each.id !== node.self.id) ?? [];
+      const progress = duplicates.length > 1 ? await node.progress() : [];
       const matchOf = ({ id }: Member) => progress.find((each) => each.id === id)?.matchIndex ?? 0;
-      const member = namesakes.sort((a, b) => matchOf(a) - matchOf(b))[0] ?? find(name);
+      const member = duplicates.sort((a, b) => matchOf(a) - matchOf(b))[0] ?? find(name);
       return listed(await node.changeMembers([{ kind: 'remove', member }]));
     },
     async transferLeadership(name) {
       if (node.transferLeadership(find(name).id)) return;
-      throw new CairnError('failed_precondition', 'only the leader hands over, and only to a voter');
+      throw new CairnError(
+        'failed_precondition',
+        'leadership can be transferred only by the leader, and only to a voter',
+      );
     },
-    requireReplicas: () => node.raiseVersion(copiesVersion),
+    requireReplicas: () => node.raiseVersion(replicationVersion),
   };
 }
 

@@ -1,5 +1,5 @@
-// Who this node is, on its disk. The id is made once, at random, and never given to another node, because the
-// others remember what it promised. A node that has begun to take part must never do so again without its log.
+// The node's persistent identity. The id is generated once, at random, and never reused, because other nodes rely on
+// the votes and acknowledgements given under it. A node that has participated must never rejoin without its log.
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -12,7 +12,7 @@ import { readSmallFile } from './small-file.js';
 export interface NodeIdentity {
   readonly id: NodeId;
   readonly name: string;
-  /** The node has a log, in which it may have promised something. */
+  /** Whether the node has created its log, and so may have voted or acknowledged entries. */
   readonly hasBegun: boolean;
 }
 
@@ -30,11 +30,11 @@ export async function openNodeFile(
   if (found !== undefined && found.name !== name) {
     throw new CairnError(
       'failed_precondition',
-      `${directory} is that of the node ${found.name}, not of ${name}: a node keeps its name`,
+      `${directory} belongs to node ${found.name}, not ${name}: a node cannot be renamed`,
     );
   }
   if (found !== undefined) return found;
-  // Never 0, which stands for nobody.
+  // Never 0, which means "no node".
   const id = 1 + Buffer.from(random.bytes(6)).readUIntBE(0, 6);
   const made = { id, name, hasBegun: false };
   await writeNodeFile(fs, directory, made);
@@ -53,9 +53,9 @@ export async function readNodeFile(fs: FileSystem, directory: string): Promise<N
   if (bytes === undefined) return undefined;
   try {
     const { id, name, hasBegun } = JSON.parse(`${bytes}`) as NodeIdentity;
-    if (!Number.isSafeInteger(id) || id < 1 || typeof name !== 'string') throw new Error('it names no node');
+    if (!Number.isSafeInteger(id) || id < 1 || typeof name !== 'string') throw new Error('invalid node id or name');
     return { id, name, hasBegun };
   } catch (cause) {
-    throw new CairnError('corrupt', `${path} cannot be read`, { cause });
+    throw new CairnError('corrupt', `${path} is damaged`, { cause });
   }
 }

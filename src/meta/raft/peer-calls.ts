@@ -1,4 +1,4 @@
-// The calls a node makes to others: to found or join a group, to change its members, and to pass on what only the leader can do.
+// Outgoing calls to peers: bootstrapping or joining a group, changing its members, and forwarding to the leader.
 
 import { type Client, Code, ConnectError } from '@connectrpc/connect';
 import { type Clock, sleep } from '../../base/clock.js';
@@ -11,7 +11,7 @@ import {
   type PeerService,
 } from '../../gen/cairn/raft/v1/peer_service_pb.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
-import type { Founders, Greeting } from './bootstrap.js';
+import type { Bootstrap, Greeting } from './bootstrap.js';
 import type { Group, Member } from './group.js';
 import { localSecret, secretHeader } from './group-secret.js';
 import type { PeerLinks } from './peer-links.js';
@@ -20,92 +20,98 @@ import { groupOf, memberMessage, memberOf } from './raft-messages.js';
 
 export type PeerClient = Client<typeof PeerService>;
 
-export interface PeerWay {
+export interface PeerContext {
   readonly links: PeerLinks;
   readonly clock: Clock;
   readonly signal: AbortSignal;
   readonly self: Member;
   readonly fs: FileSystem;
-  /** The group's secret, as far as this node knows it. */
+  /** The group's secret, if this node has one. */
   readonly secret: string | undefined;
 }
 
 /**
- * Asks all founders, again and again, until they agree. Throws `failed_precondition` if they never will. Undefined if another
- * founder has begun with the metadata it had, so that this node is to join it.
+ * Greets all initial members repeatedly until they agree; throws `failed_precondition` if they never can. Returns
+ * undefined if another member has bootstrapped the group from its metadata, so that this node must join.
  */
-export async function meetFounders(
-  way: PeerWay,
-  founders: Founders,
+export async function bootstrapGroup(
+  context: PeerContext,
+  bootstrap: Bootstrap,
   all: readonly { readonly name: string; readonly address: string }[],
 ): Promise<Group | undefined> {
   for (;;) {
-    const group = founders.agreed();
-    if (group !== undefined || founders.hasBegun) return group;
-    const others = all.filter(({ name }) => name !== way.self.name);
+    const group = bootstrap.agreed();
+    if (group !== undefined || bootstrap.hasBegun) return group;
+    const others = all.filter(({ name }) => name !== context.self.name);
     await Promise.all(
       others.map(async ({ address }) => {
-        const greeting = await greet(way, address, founders);
-        if (greeting !== undefined) founders.met(greeting);
+        const greeting = await greet(context, address, bootstrap);
+        if (greeting !== undefined) bootstrap.met(greeting);
       }),
     );
-    if (founders.agreed() === undefined) await pause(way);
+    if (bootstrap.agreed() === undefined) await pause(context);
   }
 }
 
-/** The group of a node at one of these addresses. Waits until one of them is a member. `failed_precondition` if it requires a secret
- * that this node does not have. */
-export async function findGroup(way: PeerWay, founders: Founders, addresses: readonly string[]): Promise<Greeting> {
+/**
+ * Polls these addresses until a member of a group responds. Throws `failed_precondition` if it requires a secret that
+ * this node does not have.
+ */
+export async function findGroup(
+  context: PeerContext,
+  bootstrap: Bootstrap,
+  addresses: readonly string[],
+): Promise<Greeting> {
   for (;;) {
     for (const address of addresses) {
-      const greeting = await greet(way, address, founders);
-      // A node that is joining itself knows the group, but none of its members.
+      const greeting = await greet(context, address, bootstrap);
+      // A node that is itself still joining knows the group id but no members.
       if (greeting !== undefined && greeting.groupId !== '' && greeting.members.length > 0) return greeting;
     }
-    await pause(way);
+    await pause(context);
   }
 }
 
-async function pause({ clock, signal }: PeerWay): Promise<void> {
+async function pause({ clock, signal }: PeerContext): Promise<void> {
   await sleep(clock, limits.raftJoinMilliseconds);
-  if (signal.aborted) throw new CairnError('canceled', 'this node is being stopped');
+  if (signal.aborted) throw new CairnError('canceled', 'this node is shutting down');
 }
 
 /** Undefined if the node does not respond. `failed_precondition` if it requires a secret that this node does not have. */
-async function greet(way: PeerWay, address: string, founders: Founders): Promise<Greeting | undefined> {
+async function greet(context: PeerContext, address: string, bootstrap: Bootstrap): Promise<Greeting | undefined> {
   try {
-    return await hello(way, address, founders);
+    return await hello(context, address, bootstrap);
   } catch (error) {
     if (!(error instanceof ConnectError) || error.code !== Code.Unauthenticated) return undefined;
-    const secret = await localSecret(way.fs, address, error);
+    const secret = await localSecret(context.fs, address, error);
     if (secret === undefined) {
       const reason =
-        way.secret === undefined
+        context.secret === undefined
           ? error.rawMessage
           : 'this node has the secret of another group; check --join-secret-file';
       throw new CairnError('failed_precondition', `${address}: ${reason}`);
     }
-    return hello({ ...way, secret }, address, founders).catch(() => undefined);
+    return hello({ ...context, secret }, address, bootstrap).catch(() => undefined);
   }
 }
 
 async function hello(
-  { links, signal, self, secret }: PeerWay,
+  { links, signal, self, secret }: PeerContext,
   address: string,
-  { names, members, hasMetadata }: Founders,
+  { names, members, hasMetadata }: Bootstrap,
 ): Promise<Greeting> {
   const headers = secret === undefined ? {} : { [secretHeader]: secret };
-  const answer = await links
+  const response = await links
     .clientAt(address)
     .hello(
       { from: memberMessage(self), founders: [...names], members: members.map(memberMessage), hasMetadata },
       { signal, headers, timeoutMs: limits.raftHelloMillisecondsMax },
     );
-  if (answer.member === undefined) throw new CairnError('unavailable', `${address} does not say who it is`);
-  const { groupId, founders, clusterVersion } = answer;
-  const member = memberOf(answer.member);
-  const known = { members: answer.members.map(memberOf), hasMetadata: answer.hasMetadata };
-  return { member, groupId, clusterVersion, founders, ...known };
+  if (response.member === undefined) throw new CairnError('unavailable', `${address} did not identify itself`);
+  const { groupId, founders: initialNames, clusterVersion } = response;
+  const member = memberOf(response.member);
+  const known = { members: response.members.map(memberOf), hasMetadata: response.hasMetadata };
+  return { member, groupId, clusterVersion, initialNames, ...known };
 }
 
 /** A process of this node's group, and the address at which it has responded. */
@@ -116,23 +122,23 @@ interface Identified {
   readonly members: readonly Member[];
 }
 
-/** Who is at these addresses. Leaves out those where no node of this group responds. */
+/** Identifies the nodes at these addresses. Skips those where no node of this group responds. */
 export async function identify(
-  { links, signal, secret = '' }: PeerWay,
+  { links, signal, secret = '' }: PeerContext,
   addresses: Iterable<string>,
 ): Promise<Identified[]> {
   const options = { signal, headers: { [secretHeader]: secret }, timeoutMs: limits.raftHelloMillisecondsMax };
-  const ask = async (at: string): Promise<Identified[]> => {
+  const probe = async (at: string): Promise<Identified[]> => {
     const { member, groupId, incarnation, members } = await links.clientAt(at).hello({}, options);
     if (member === undefined || groupId !== secret) return [];
     return [{ at, member: memberOf(member), incarnation, members: members.map(memberOf) }];
   };
-  return (await Promise.all([...addresses].map((at) => ask(at).catch(() => [])))).flat();
+  return (await Promise.all([...addresses].map((at) => probe(at).catch(() => [])))).flat();
 }
 
-/** Asks the nodes at these addresses for a change of members, one after the other, until one succeeds. */
-export async function askForChange(
-  { links, signal }: PeerWay,
+/** Requests a membership change from each address in turn, until one succeeds. */
+export async function requestChange(
+  { links, signal }: PeerContext,
   addresses: readonly string[],
   groupId: string,
   changes: readonly MemberRequest[],
@@ -141,7 +147,7 @@ export async function askForChange(
   for (const address of addresses) {
     try {
       const options = { signal, timeoutMs: limits.raftCallMillisecondsMax };
-      return groupAnswered(await links.clientAt(address).changeMembers(changeRequest(groupId, changes), options));
+      return groupOfResponse(await links.clientAt(address).changeMembers(changeRequest(groupId, changes), options));
     } catch (error) {
       failure = error;
     }
@@ -167,15 +173,15 @@ export function changeRequest(groupId: string, changes: readonly MemberRequest[]
   };
 }
 
-export function groupAnswered({ group }: ChangeMembersResponse): Group {
-  if (group === undefined) throw new CairnError('unavailable', 'the leader does not say who its members are');
+export function groupOfResponse({ group }: ChangeMembersResponse): Group {
+  if (group === undefined) throw new CairnError('unavailable', "the leader's response has no group");
   return groupOf(group);
 }
 
-/** Returns the answer to a call, or undefined if it was never sent. Throws if it failed otherwise: its outcome is unknown. */
-export async function callPeer<T>(call: () => Promise<T>): Promise<{ readonly answer: T } | undefined> {
+/** Returns the response, or undefined if the call was never sent. Throws on other failures: the outcome is unknown. */
+export async function callPeer<T>(call: () => Promise<T>): Promise<{ readonly response: T } | undefined> {
   try {
-    return { answer: await call() };
+    return { response: await call() };
   } catch (error) {
     if (failedToConnect(error)) return undefined;
     throw peerError(error);

@@ -1,7 +1,6 @@
-// The way to other nodes. Messages of the algorithm go to each node over one stream, in order, for as long as
-// the stream holds. Messages that do not fit into its queue, or are on their way when it breaks, are lost,
-// which the algorithm expects. Other calls are made directly. A peer that vanished silently would hold its
-// connection for ever, so if nothing has come from it for a while, the next message goes over a new connection.
+// The transport to other nodes. Raft messages go to each peer in order over one stream. They are dropped if its queue
+// is full or the stream breaks, which Raft tolerates. Other calls are plain RPCs. A silently dead peer would hold its
+// connection forever, so after a period of silence the next message uses a new connection.
 
 import { type Client, type Code, ConnectError, createClient } from '@connectrpc/connect';
 import { createGrpcTransport, Http2SessionManager } from '@connectrpc/connect-node';
@@ -20,7 +19,7 @@ export interface PeerTls {
 
 export interface PeerLinksDeps {
   readonly id: NodeId;
-  /** Identifies this process; made anew at each start. */
+  /** Identifies this process. Regenerated at each start. */
   readonly incarnation: string;
   readonly groupId: () => string;
   readonly ownAddress: () => string;
@@ -28,9 +27,9 @@ export interface PeerLinksDeps {
   readonly addressOf: (id: NodeId) => string | undefined;
   readonly tls: PeerTls | undefined;
   readonly clock: Clock;
-  /** The stream to a peer has ended with this error. Not called again for errors of the same kind until `onRestored` was. */
+  /** Called when the stream to a peer fails. Repeats of the same error code are suppressed until `onRestored`. */
   readonly onBroken: (to: NodeId, error: unknown) => void;
-  /** A stream to that peer has held again, and the peer has been heard. */
+  /** Called when a new stream to the peer has stayed up, and the peer has been heard from. */
   readonly onRestored: (to: NodeId) => void;
 }
 
@@ -69,7 +68,7 @@ export class PeerLinks {
     link.send(message);
   }
 
-  /** A message has come from this node, so it is alive. */
+  /** Records a message from this node, which shows that it is alive. */
   heard(from: NodeId): void {
     this.#links.get(from)?.heard();
   }
@@ -83,7 +82,7 @@ export class PeerLinks {
     return connection.client;
   }
 
-  /** Forgets all other nodes: they have left. */
+  /** Closes the links to all nodes but these. */
   keep(ids: ReadonlySet<NodeId>): void {
     for (const [id, link] of this.#links) {
       if (ids.has(id)) continue;
@@ -113,14 +112,14 @@ class PeerLink {
   readonly #to: NodeId;
   readonly #client: () => Client<typeof PeerService>;
   readonly #closing = new AbortController();
-  /** Ends the present stream. */
+  /** Aborts the current stream. */
   #ending = new AbortController();
   #aliveAt: number;
   #queue: Message[] = [];
   #queuedBytes = 0;
   #isRunning = false;
   #openedAt = 0;
-  /** The code of the error that was reported last, while the link is broken. */
+  /** The last reported error code, while the link is broken. */
   #failure: Code | undefined;
   #wake: () => void = () => {};
 
@@ -132,7 +131,7 @@ class PeerLink {
     this.#aliveAt = deps.clock.monotonic();
   }
 
-  /** The stream is open, but nothing has come from the peer for so long that it may have vanished. */
+  /** Whether the stream is open but the peer has been silent so long that it may be dead. */
   get isSilent(): boolean {
     return this.#isRunning && this.#deps.clock.monotonic() - this.#aliveAt > limits.raftSilenceMilliseconds;
   }
@@ -145,7 +144,7 @@ class PeerLink {
     this.#deps.onRestored(this.#to);
   }
 
-  /** Ends the stream; the messages that wait go over a new one. */
+  /** Ends the stream. Queued messages go over a new one. */
   restart(): void {
     this.#aliveAt = this.#deps.clock.monotonic();
     this.#ending.abort();
@@ -207,7 +206,7 @@ class PeerLink {
     }
   }
 
-  /** The next messages, as many as go into one request. */
+  /** Dequeues as many messages as fit in one request. */
   #take(): Message[] {
     let count = 0;
     let bytes = 0;

@@ -1,5 +1,5 @@
-// Where other nodes connect: a port of its own, so that no client's request delays a heartbeat. With mutual TLS only
-// nodes are let in: their certificates are signed by the authority of this group and name them as nodes (`OU=node`).
+// The listener for peer traffic. It has its own port, so that client requests cannot delay heartbeats. With mutual TLS
+// it admits only nodes: certificates signed by the group's CA that have `OU=node`.
 
 import { createSecureServer, createServer, type Http2Server, type ServerHttp2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
@@ -13,7 +13,7 @@ import { type PeerHost, peerService } from './peer-service.js';
 
 export interface PeerListener {
   readonly port: number;
-  /** Begins to answer requests. */
+  /** Starts serving requests. */
   serve(): void;
   close(): Promise<void>;
 }
@@ -46,7 +46,7 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
     serve() {
       const routes = connectNodeAdapter({
         routes: (router) => router.service(PeerService, peerService(host)),
-        // Nodes do not compress, and a stranger's few bytes must not expand to a large message.
+        // Nodes do not compress, and accepting compression would allow decompression bombs.
         acceptCompression: [],
         binaryOptions: { readUnknownFields: false },
         readMaxBytes: limits.raftPeerMessageBytesMax,
@@ -55,7 +55,7 @@ export async function listenToPeers(host: PeerHost, { listen, tls }: ListenOptio
         try {
           routes(request, response);
         } catch {
-          // The adapter throws for a host that no URL can have.
+          // The adapter throws if the host is not valid in a URL.
           response.writeHead(400).end();
         }
       });

@@ -1,6 +1,6 @@
-// What a node does for the other nodes of its group. `hello` tells newcomers the group's id, which all other
-// calls must name; group-secret.ts says when it refuses. `changeMembers` takes any caller with the id, so that newcomers
-// can join; the others take members only. `exchange` also refuses a second process that claims the id of a living one.
+// The RPC service that a node offers its peers. `hello` gives new nodes the group id, which every other call must
+// carry; group-secret.ts says when it refuses. `changeMembers` accepts any caller with the id, so that new nodes can
+// join; the rest accept only members. `exchange` also rejects a second process that claims a live node's id.
 
 import { Code, ConnectError, type ServiceImpl } from '@connectrpc/connect';
 import type { Clock } from '../../base/clock.js';
@@ -16,44 +16,46 @@ import { ChangeMembersRequest_Change_Kind as ChangeKind } from '../../gen/cairn/
 import type { Message } from '../../lib/raft/message.js';
 import type { NodeId } from '../../lib/raft/node-id.js';
 import type { KvOutcome } from '../apply-entries.js';
-import type { Founders } from './bootstrap.js';
+import type { Bootstrap } from './bootstrap.js';
 import { outcomeMessage } from './command-codec.js';
 import { firstVersion, type Group, type Member } from './group.js';
 import { isSecret, secretHeader, secretRequired } from './group-secret.js';
 import { groupMessage, memberMessage, memberOf, messageOf, safeNumber } from './raft-messages.js';
-import type { SnapshotShelf } from './snapshot-store.js';
+import type { SnapshotStore } from './snapshot-store.js';
 
 export interface MemberRequest {
   /** `update` records the member's address, and changes nothing else. */
   readonly kind: 'voter' | 'learner' | 'remove' | 'update';
   readonly member: Member;
-  /** The newest version of entries that a newcomer understands. */
+  /** The newest entry version that the member understands. */
   readonly versionMax?: number | undefined;
 }
 
 /** What the service needs from its node. */
 export interface PeerHost {
   readonly self: Member;
-  /** Identifies this process; made anew at each start. */
+  /** Identifies this process. Regenerated at each start. */
   readonly incarnation: string;
   readonly clock: Pick<Clock, 'monotonic'>;
   readonly addresses: { report(id: NodeId, address: string): void };
   /** Undefined until there is a group. */
   readonly group: Group | undefined;
-  readonly shelf: SnapshotShelf;
-  readonly founders: Founders;
+  readonly snapshots: SnapshotStore;
+  readonly bootstrap: Bootstrap;
   /** The node has belonged to a group, in this process or an earlier one. */
   readonly hasBegun: boolean;
   /** The path of the file with the group's secret. */
   readonly secretPath: string;
-  /** Whether `hello` requires the group's secret now. `unavailable` while the node cannot know. */
+  /** Whether `hello` currently requires the group's secret. Throws `unavailable` while the node cannot know. */
   isClosed(): Promise<boolean>;
   receive(message: Message): void;
-  /** Only while this node leads. `unavailable`: it was not proposed. `timeout`: it may have been applied, or may still be. */
+  /**
+   * Leader only. `unavailable` means that it was not proposed; after `timeout` it may have been or still be applied.
+   */
   proposeHere(command: Uint8Array): Promise<KvOutcome>;
   changeMembers(changes: readonly MemberRequest[]): Promise<Group>;
   raiseVersion(version: number): Promise<void>;
-  /** How far all members are, as the leader sees them. Throws `unavailable` on any other node. */
+  /** The replication progress of all members. Throws `unavailable` unless this node is the leader. */
   progressHere(): readonly PeerProgress[];
 }
 
@@ -63,7 +65,7 @@ export interface PeerProgress {
   readonly matchIndex: number;
 }
 
-interface Speaker {
+interface PeerProcess {
   readonly id: NodeId;
   readonly incarnation: string;
   streams: number;
@@ -71,17 +73,17 @@ interface Speaker {
 }
 
 export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
-  /** The process that speaks for each node at present. */
-  const speakers = new Map<NodeId, Speaker>();
+  /** The process that currently holds each node id. */
+  const processes = new Map<NodeId, PeerProcess>();
 
   const checkGroup = (groupId: string) => {
-    if (host.group === undefined) throw refused('unavailable', 'this node belongs to no group yet');
+    if (host.group === undefined) throw refused('unavailable', 'this node does not belong to a group yet');
     if (!isSecret(groupId, host.group.groupId))
       throw refused('permission_denied', 'this node belongs to another group');
     return host.group;
   };
 
-  /** The id of the node that asks, which must be a member. A node that is still joining knows no members yet, and takes any. */
+  /** Returns the caller's id, and throws unless it is a member. A node that is still joining accepts any id. */
   const checkMember = ({ groupId, from }: { readonly groupId: string; readonly from: bigint }): NodeId => {
     const { members } = checkGroup(groupId);
     const id = safeNumber(from);
@@ -100,28 +102,28 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
     );
   };
 
-  const greet = (hail: Hail | undefined): Speaker => {
-    if (hail === undefined) throw refused('invalid_argument', 'a stream begins with a hail');
+  const greet = (hail: Hail | undefined): PeerProcess => {
+    if (hail === undefined) throw refused('invalid_argument', 'a stream must start with a hail');
     const id = checkMember(hail);
     if (safeNumber(hail.to) !== host.self.id) {
       throw refused('failed_precondition', `this address belongs to ${host.self.name} now`);
     }
     const { incarnation, address } = hail;
     const now = host.clock.monotonic();
-    let speaker = speakers.get(id);
-    if (speaker?.incarnation !== incarnation) {
-      // The stream of a machine that has lost power never ends.
-      if (speaker !== undefined && now - speaker.heardAt <= limits.raftSilenceMilliseconds) throw secondProcess(id);
-      speaker = { id, incarnation, streams: 0, heardAt: now };
-      speakers.set(id, speaker);
+    let peer = processes.get(id);
+    if (peer?.incarnation !== incarnation) {
+      // Go by silence, not by open streams: the stream of a machine that lost power never ends.
+      if (peer !== undefined && now - peer.heardAt <= limits.raftSilenceMilliseconds) throw secondProcess(id);
+      peer = { id, incarnation, streams: 0, heardAt: now };
+      processes.set(id, peer);
     }
-    speaker.streams++;
+    peer.streams++;
     if (address !== '') host.addresses.report(id, address);
-    return speaker;
+    return peer;
   };
 
-  const leave = (speaker: Speaker) => {
-    if (--speaker.streams === 0 && speakers.get(speaker.id) === speaker) speakers.delete(speaker.id);
+  const leave = (peer: PeerProcess) => {
+    if (--peer.streams === 0 && processes.get(peer.id) === peer) processes.delete(peer.id);
   };
 
   return {
@@ -129,28 +131,28 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
       const { group, self } = host;
       if (group === undefined && host.hasBegun) throw refused('unavailable', 'this node is starting');
       if (group !== undefined && (await host.isClosed().catch(throwConnect))) {
-        // A founder that is late knows the id of this node, which is no less secret than that of the group.
-        const isFounder = members.find(({ name }) => name === self.name)?.id === BigInt(self.id);
+        // A late initial member knows this node's id, which is as secret as the group's.
+        const isInitialMember = members.find(({ name }) => name === self.name)?.id === BigInt(self.id);
         const knowsSecret = isSecret(requestHeader.get(secretHeader) ?? '', group.groupId);
-        if (!isFounder && !knowsSecret) throw secretRequired(host.secretPath);
+        if (!isInitialMember && !knowsSecret) throw secretRequired(host.secretPath);
       }
       if (from !== undefined && group === undefined) {
         const known = members.map(memberOf);
-        host.founders.met({ member: memberOf(from), groupId, founders, members: known, hasMetadata });
+        host.bootstrap.met({ member: memberOf(from), groupId, initialNames: founders, members: known, hasMetadata });
       }
       return {
         member: memberMessage(self),
         groupId: group?.groupId ?? '',
-        founders: [...host.founders.names],
-        members: (group ?? host.founders).members.map(memberMessage),
+        founders: [...host.bootstrap.names],
+        members: (group ?? host.bootstrap).members.map(memberMessage),
         clusterVersion: group?.clusterVersion ?? 0,
-        hasMetadata: group === undefined && host.founders.hasMetadata,
+        hasMetadata: group === undefined && host.bootstrap.hasMetadata,
         incarnation: host.incarnation,
       };
     },
 
     async exchange(requests: AsyncIterable<ExchangeRequest>) {
-      let from: Speaker | undefined;
+      let from: PeerProcess | undefined;
       let greeted: Hail | undefined;
       try {
         for await (const { hail, messages } of requests) {
@@ -160,11 +162,11 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
           }
           // The sender may have been removed since its last request.
           checkMember(greeted);
-          if (speakers.get(from.id) !== from) throw secondProcess(from.id);
+          if (processes.get(from.id) !== from) throw secondProcess(from.id);
           from.heardAt = host.clock.monotonic();
           for (const wire of messages) {
             const message = messageOf(wire);
-            // A message of a kind that this release does not know is dropped, as any message may be.
+            // Drop message kinds that this release does not know. Raft tolerates lost messages.
             if (message !== undefined && message.from === from.id && message.to === host.self.id) host.receive(message);
           }
         }
@@ -176,7 +178,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
 
     async *fetchSnapshot({ groupId, from, index, offset }) {
       checkMember({ groupId, from });
-      const { snapshot, file } = await host.shelf.openSnapshot(safeNumber(index)).catch(throwConnect);
+      const { snapshot, file } = await host.snapshots.openSnapshot(safeNumber(index)).catch(throwConnect);
       try {
         let position = safeNumber(offset);
         do {
@@ -192,7 +194,7 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
 
     async propose({ groupId, from, command }) {
       checkMember({ groupId, from });
-      // A failure is sent as an answer, so that the caller can tell it from a broken connection.
+      // Send a failure as a result, so that the caller can distinguish it from a broken connection.
       const failed = (error: unknown) =>
         error instanceof CairnError ? error : new CairnError('internal', 'the leader failed', { cause: error });
       return { result: outcomeMessage(await host.proposeHere(command).catch(failed)) };
@@ -227,10 +229,10 @@ export function peerService(host: PeerHost): ServiceImpl<typeof PeerService> {
 
 function changesOf({ changes }: ChangeMembersRequest): MemberRequest[] {
   return changes.map(({ kind, member, versionMax }) => {
-    if (member === undefined) throw refused('invalid_argument', 'a change is about a member');
+    if (member === undefined) throw refused('invalid_argument', 'a change must name a member');
     const name = changeKinds.get(kind);
-    if (name === undefined) throw refused('invalid_argument', `there is no change ${kind}`);
-    // A node that does not name its version is of the first release.
+    if (name === undefined) throw refused('invalid_argument', `unknown change kind ${kind}`);
+    // A node that sends no version runs the first release.
     return { kind: name, member: memberOf(member), versionMax: Math.max(versionMax, firstVersion) };
   });
 }
@@ -254,7 +256,7 @@ function refused(code: keyof typeof connectCodes, message: string): ConnectError
   return new ConnectError(message, connectCodes[code]);
 }
 
-/** Keeps the codes that peers tell apart. Any other error becomes `Unknown`, which leaves the outcome open. */
+/** Preserves the codes that peers distinguish. Any other error becomes `Unknown`, meaning an unknown outcome. */
 function throwConnect(error: unknown): never {
   const code = errorCode(error);
   const message = error instanceof CairnError ? error.message : 'internal error';

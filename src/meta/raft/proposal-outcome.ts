@@ -1,4 +1,4 @@
-// What became of a proposal, as an outcome or error of the metadata.
+// Maps the outcome of a Raft proposal to a metadata result or error.
 
 import { CairnError } from '../../base/errors.js';
 import type { ProposalOutcome } from '../../lib/raft/driver-deps.js';
@@ -13,7 +13,7 @@ export function settled(
   return (outcome) => {
     if (outcome.kind === 'applied') resolve(outcome.result);
     else if (outcome.kind === 'superseded') reject(noLeader());
-    else if (outcome.kind === 'unknown') reject(new CairnError('timeout', 'the group has not answered in time'));
+    else if (outcome.kind === 'unknown') reject(new CairnError('timeout', 'the Raft group did not respond in time'));
     else reject(refusalError(outcome.reason));
   };
 }
@@ -25,15 +25,15 @@ function refusalError(reason: ProposalRefusal | 'stopped'): CairnError {
     case 'stopped':
       return noLeader();
     case 'overloaded':
-      return new CairnError('overloaded', 'too much waits to be agreed on');
+      return new CairnError('overloaded', 'too many Raft proposals are pending');
     case 'too_large':
       return new CairnError('too_large', 'the transaction is too large for the log');
     case 'version':
-      return new CairnError('failed_precondition', 'not all nodes understand this yet');
+      return new CairnError('failed_precondition', 'not all nodes support this yet');
     case 'config_pending':
-      return new CairnError('conflict', 'another change of members is under way');
+      return new CairnError('conflict', 'another membership change is in progress');
     case 'config_invalid':
-      return new CairnError('invalid_argument', 'this change of members cannot be made');
+      return new CairnError('invalid_argument', 'invalid membership change');
   }
 }
 

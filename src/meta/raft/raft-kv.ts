@@ -1,6 +1,6 @@
-// Metadata that a Raft group keeps; every node answers every call. Reads use this node's own state, after the leader has
-// said up to which entry it must be applied; `stale` reads do not wait for that. Watches follow this node's state, also
-// when a snapshot replaces it. A node that is cut off from its group learns of no changes; watches can ask to fail then.
+// The metadata engine on Cairn's own Raft group. Any node serves any call. Reads use the local state after a ReadIndex
+// round, which `stale` reads skip. Watches follow the local state, even across snapshot installs. A partitioned node
+// sees no changes; a watch can ask to fail in that case.
 
 import { setMaxListeners } from 'node:events';
 import { CairnError } from '../../base/errors.js';
@@ -64,7 +64,7 @@ export class RaftKv implements KvStore {
     checkWatch(range, options);
     let { from } = options;
     let isCutOff = false;
-    // Not by `AbortSignal.any`: Node 20 never forgets a signal that was made of one that goes on.
+    // Avoid `AbortSignal.any`: in Node 20 it leaks signals derived from a long-lived one.
     const ending = new AbortController();
     const end = () => ending.abort();
     const sources = [this.#closing.signal, ...(options.signal ? [options.signal] : [])];
@@ -80,7 +80,8 @@ export class RaftKv implements KvStore {
         this.#refuseWhenClosed();
         const { state } = this.#node;
         try {
-          // The next state may be a snapshot that lacks the history behind the last change of a quiet range.
+          // Always track progress: a snapshot may replace the state and lack the history since a quiet range's last
+          // change.
           const watching = { from, signal: ending.signal, tellsProgress: true };
           for await (const batch of watchState(state, range, watching)) {
             if (batch.events.length > 0 || options.tellsProgress) yield batch;
@@ -103,7 +104,7 @@ export class RaftKv implements KvStore {
   async compact(revision: number): Promise<void> {
     checkRevision(revision);
     await this.#propose({ kind: 'compact', revision });
-    // Reads of the past do not ask the leader, so this node itself must know of the compaction before the call is answered.
+    // Historical reads do not consult the leader, so this node must apply the compaction before the call returns.
     await this.#node.readable();
   }
 
@@ -112,7 +113,7 @@ export class RaftKv implements KvStore {
     const { self, group, state } = this.#node;
     const members = new Map(group?.members.map((member) => [member.id, member]));
     const { role, term, leader, commit, applied } = this.#node.status();
-    // While the leader cannot be asked, the progress of the other members is not known.
+    // If the leader is unreachable, the other members' progress is unknown.
     const progress = await this.#node.progress().catch(() => []);
     return {
       engine: 'raft',
@@ -151,6 +152,6 @@ export class RaftKv implements KvStore {
   }
 
   #refuseWhenClosed(): void {
-    if (this.#closing.signal.aborted) throw new CairnError('unavailable', 'the metadata is closed');
+    if (this.#closing.signal.aborted) throw new CairnError('unavailable', 'the metadata store is closed');
   }
 }

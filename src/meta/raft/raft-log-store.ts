@@ -1,6 +1,6 @@
-// A node's Raft log on disk, in the same kind of record log that stores blobs. Each batch of the core is one record, so it
-// is there as a whole or not at all, and group commit shares its sync. Every record contains the hard state, so the oldest
-// segments can be removed as soon as a later record says that their entries are forgotten. docs/FORMATS.md has the bytes.
+// The on-disk Raft log, built on the same record log as the blob store. Each write batch is one record, so it is atomic
+// and benefits from group commit. Every record includes the hard state, so old segments can be deleted as soon as a
+// later record marks their entries as compacted. docs/reference/formats.md has the format.
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { sleep } from '../../base/clock.js';
@@ -40,7 +40,7 @@ interface Write {
 export class RaftLogStore implements RaftStorage {
   readonly #deps: RaftLogStoreDeps;
   readonly #log: Log;
-  /** Writes that wait for disk space, which the first of them lacked. They keep their order; the core only sees a slow disk. */
+  /** Writes waiting, in order, for disk space. The core just sees a slow disk. */
   #delayed: Write[] = [];
   /** The greatest index of an entry in each segment. */
   readonly #lastIndexes: Map<number, number>;
@@ -54,7 +54,7 @@ export class RaftLogStore implements RaftStorage {
     this.#hardState = hardState;
   }
 
-  /** Returns the store and what the disk holds: undefined if nothing. Throws `corrupt` if a part in between is missing. */
+  /** Returns the store and the stored log, if there is one. Throws `corrupt` if the log is damaged before its end. */
   static async open(
     deps: RaftLogStoreDeps,
   ): Promise<{ readonly store: RaftLogStore; readonly stored: StoredLog | undefined }> {
@@ -91,7 +91,7 @@ export class RaftLogStore implements RaftStorage {
     }
   }
 
-  /** Writes the first record of a new node, or of a node whose log is void: nothing before the base counts. */
+  /** Writes the first record of a new or reset log. It discards everything before it. */
   begin({ hardState, base }: StoredLog): Promise<void> {
     return this.#append({ hardState, entries: [], snapshot: base });
   }
@@ -108,7 +108,7 @@ export class RaftLogStore implements RaftStorage {
         queueMicrotask(() => write.done(error as CairnError | undefined));
         return;
       }
-      // Added here, before anyone can write again, so that no later write overtakes this one.
+      // Queue it synchronously, so that no later write can overtake it.
       this.#delayed.push(write);
       if (this.#delayed.length === 1) void this.#writeDelayed();
     });
@@ -116,16 +116,16 @@ export class RaftLogStore implements RaftStorage {
 
   async #writeDelayed(): Promise<void> {
     const { clock, makeSpace } = this.#deps;
-    // If no room can be made, there may be some after a while.
+    // If no space can be freed now, some may appear by the next retry.
     await makeSpace?.().catch(() => {});
     await sleep(clock, limits.diskRetryMilliseconds);
     for (const write of this.#delayed.splice(0)) this.#write(write);
   }
 
   forget(base: LogBase): void {
-    // The record would overtake the writes that wait.
+    // The record would overtake the delayed writes.
     if (this.#delayed.length > 0) return;
-    // Segments are removed by one call at a time. If that fails, for want of space for example, the next call makes up for it.
+    // Only one call deletes segments at a time. If it fails, on a full disk for example, the next call catches up.
     const written = this.#append({ hardState: this.#hardState, entries: [], forgotten: base });
     this.#removing = Promise.all([written, this.#removing])
       .then(() => this.#removeSegments(base.index))
@@ -143,7 +143,7 @@ export class RaftLogStore implements RaftStorage {
     });
   }
 
-  /** Calls `settled` once, while the log settles the record: without an error if the record is durable. */
+  /** Calls `settled` once, synchronously when the log settles the record; without an error if it is durable. */
   #enqueue({ hardState, entries, snapshot, forgotten }: NewLogRecord, settled: (error?: unknown) => void): void {
     this.#hardState = hardState;
     const payload = toBinary(
@@ -156,7 +156,7 @@ export class RaftLogStore implements RaftStorage {
       }),
     );
     const last = entries.at(-1)?.index ?? 0;
-    const witness: AppendObserver = {
+    const observer: AppendObserver = {
       durable: (_index, { segment }) => {
         this.#lastIndexes.set(segment, Math.max(last, this.#lastIndexes.get(segment) ?? 0));
         settled();
@@ -164,7 +164,7 @@ export class RaftLogStore implements RaftStorage {
       failed: (_index, error) => settled(error),
     };
     try {
-      this.#log.enqueue({ type: recordType, version: recordVersion, meta: noBytes, payload }, witness, 0);
+      this.#log.enqueue({ type: recordType, version: recordVersion, meta: noBytes, payload }, observer, 0);
     } catch (error) {
       settled(error);
     }
@@ -205,7 +205,7 @@ async function readRecord(log: Log, { place, type, version, payloadBytes }: Scan
   }
 }
 
-/** What the records, taken in order, leave of the log. */
+/** Rebuilds the log by replaying its records in order. */
 class RecoveredLog {
   #hardState: HardState | undefined;
   #base: LogBase = { index: 0, term: 0 };
@@ -227,7 +227,7 @@ class RecoveredLog {
   #put(entry: Entry): void {
     const first = this.#entries[0]?.index ?? entry.index;
     const at = entry.index - first;
-    // After a gap, the rest of the log begins here: what was before it has been forgotten, as a later record says.
+    // After a gap, restart the log here. A later record marks the entries before the gap as compacted.
     if (at < 0 || at > this.#entries.length) this.#entries = [];
     else this.#entries.length = at;
     this.#entries.push(entry);

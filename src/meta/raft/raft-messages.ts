@@ -1,5 +1,5 @@
-// Translates the core's types to Protocol Buffers and back, for the wire and for the log. The core's numbers are
-// safe integers; a larger number in a message is `invalid_argument`, and so is a message that lacks its content.
+// Converts the Raft core's types to and from Protocol Buffers, for the wire and the log. A number that is not a safe
+// integer, or a message without its content, throws `invalid_argument`.
 
 import { create, fromBinary, toBinary } from '@bufbuild/protobuf';
 import { CairnError } from '../../base/errors.js';
@@ -27,7 +27,7 @@ const kindNames = new Map(Object.entries(kindNumbers).map(([name, number]) => [n
 
 export function safeNumber(value: bigint): number {
   const number = Number(value);
-  if (!Number.isSafeInteger(number)) throw new CairnError('invalid_argument', `${value} is no index, term or id`);
+  if (!Number.isSafeInteger(number)) throw new CairnError('invalid_argument', `invalid index, term or id: ${value}`);
   return number;
 }
 
@@ -37,7 +37,7 @@ export function entryMessage({ index, term, kind, version, data }: Entry): WireE
 
 export function entryOf({ index, term, kind, version, data }: WireEntry): Entry {
   const name = kindNames.get(kind);
-  if (name === undefined) throw new CairnError('invalid_argument', `there is no kind ${kind} of entries`);
+  if (name === undefined) throw new CairnError('invalid_argument', `unknown entry kind ${kind}`);
   return { index: safeNumber(index), term: safeNumber(term), kind: name, version, data };
 }
 
@@ -100,7 +100,7 @@ export function decodeGroup(bytes: Uint8Array): Group {
   try {
     return groupOf(fromBinary(GroupSchema, bytes));
   } catch (cause) {
-    throw new CairnError('corrupt', 'the stored state of the group cannot be read', { cause });
+    throw new CairnError('corrupt', 'the stored Raft group state is invalid', { cause });
   }
 }
 
@@ -179,7 +179,7 @@ function bodyOf(message: Message): Body {
   }
 }
 
-/** Throws `invalid_argument` for what no release sends. Returns undefined for a kind that only newer releases may know. */
+/** Throws `invalid_argument` for a malformed message. Returns undefined for an unknown kind, from a newer release. */
 export function messageOf(wire: WireMessage): Message | undefined {
   const envelope = { from: safeNumber(wire.from), to: safeNumber(wire.to), term: safeNumber(wire.term) };
   const { body } = wire;
@@ -237,7 +237,8 @@ export function messageOf(wire: WireMessage): Message | undefined {
         ...envelope,
       };
     case 'snapshot': {
-      if (body.value.group === undefined) throw new CairnError('invalid_argument', 'a snapshot says what it is of');
+      if (body.value.group === undefined)
+        throw new CairnError('invalid_argument', 'a snapshot offer must include the group state');
       const { index, term, configuration, clusterVersion } = groupOf(body.value.group);
       return { type: 'snapshot', snapshot: { index, term, configuration, clusterVersion }, ...envelope };
     }

@@ -1,6 +1,6 @@
-// One node of a Raft group: the driver on a real disk, network and clock. The node opens what its directory holds, or
-// becomes a member of a group. Then any node takes commands and reads, and passes on to the leader what only the leader can
-// do. If its disk fails, the node stops for good and reports it; only a restart, which reads what is really there, can help.
+// One node of a Raft group: the driver wired to a real disk, network and clock. It reopens its directory, or bootstraps
+// or joins a group. Any node accepts commands and reads, and forwards leader-only operations. If its disk fails, the
+// node stops and reports it; only a restart, which rereads the disk, recovers.
 
 import { setMaxListeners } from 'node:events';
 import { join, resolve as resolvePath } from 'node:path';
@@ -12,7 +12,7 @@ import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { membersOf } from '../../lib/raft/configuration.js';
 import type { Message } from '../../lib/raft/message.js';
-import { type NodeId, nobody } from '../../lib/raft/node-id.js';
+import { type NodeId, noNode } from '../../lib/raft/node-id.js';
 import type { RaftStatus } from '../../lib/raft/raft-core.js';
 import { RaftDriver } from '../../lib/raft/raft-driver.js';
 import { raftLimits } from '../../lib/raft/raft-options.js';
@@ -20,18 +20,18 @@ import { emptyLog, recoverRaft } from '../../lib/raft/recovery.js';
 import type { KvOutcome } from '../apply-entries.js';
 import { prefixRange, textKey } from '../keys.js';
 import type { KvState } from '../kv-state.js';
-import { Founders } from './bootstrap.js';
+import { Bootstrap } from './bootstrap.js';
 import { outcomeOf } from './command-codec.js';
 import { fetchSnapshot } from './fetch-snapshot.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { readSecretFile, secretPath, writeSecretFile } from './group-secret.js';
-import { askToEnter, findPlace, type Newcomer, type NewcomerOptions, settleVote } from './join-group.js';
+import { type JoinContext, type JoinOptions, requestJoin, requestRole, resolveGroup } from './join-group.js';
 import { KvStateMachine } from './kv-state-machine.js';
-import { leadChangeOfMembers, leadRaiseOfVersion } from './lead-changes.js';
+import { changeMembersAsLeader, raiseVersionAsLeader } from './lead-changes.js';
 import { LeaderCalls } from './leader-calls.js';
 import { chooseOwnAddress, followAddresses, MemberAddresses } from './member-addresses.js';
 import { openNodeFile, writeNodeFile } from './node-file.js';
-import { changeRequest, groupAnswered } from './peer-calls.js';
+import { changeRequest, groupOfResponse } from './peer-calls.js';
 import { PeerLinks, type PeerTls } from './peer-links.js';
 import { listenToPeers, type PeerListener } from './peer-listener.js';
 import type { MemberRequest, PeerHost, PeerProgress } from './peer-service.js';
@@ -39,23 +39,23 @@ import { noLeader, settled } from './proposal-outcome.js';
 import { RaftLogStore } from './raft-log-store.js';
 import { safeNumber } from './raft-messages.js';
 import type { SnapshotFile } from './snapshot-file.js';
-import { SnapshotShelf } from './snapshot-store.js';
+import { SnapshotStore } from './snapshot-store.js';
 
-export interface RaftNodeOptions extends NewcomerOptions {
+export interface RaftNodeOptions extends JoinOptions {
   readonly listen: { readonly host: string; readonly port: number };
   /** `HOST:PORT` at which other nodes reach this one; if undefined, the address it listens on. */
   readonly advertise?: string | undefined;
   readonly tls: PeerTls | undefined;
   /** A copy of a member's file with the group's secret. Read only while this node has no group. */
   readonly joinSecretFile?: string | undefined;
-  /** The newest version of entries that this node understands. Only tests set it; otherwise it is this release's. */
+  /** The newest entry version that this node understands. Only tests override it. */
   readonly versionMax?: number;
 }
 
 export interface RaftNodeDeps {
   readonly options: RaftNodeOptions;
   readonly directory: string;
-  /** The database of the metadata that this machine has kept alone so far, if there is one. A new group begins with it. */
+  /** This machine's existing single-node metadata database, if any. A new group adopts it. */
   readonly metadata?: string | undefined;
   readonly fs: FileSystem;
   readonly clock: Clock;
@@ -63,9 +63,9 @@ export interface RaftNodeDeps {
   readonly logger: { warn(fields: object, message: string): void; info(fields: object, message: string): void };
   /** Frees some disk space for writes that cannot wait. */
   readonly makeSpace?: (() => Promise<void>) | undefined;
-  /** While the node knows no leader, told repeatedly which peers do not respond; afterwards told of none. */
+  /** While there is no leader, called repeatedly with the unresponsive peers; afterwards once with an empty list. */
   readonly onWaiting?: ((peers: readonly string[]) => void) | undefined;
-  /** The node has stopped taking part because of `error`. */
+  /** Called when the node has stopped participating because of `error`. */
   readonly onFailed: (error: CairnError) => void;
 }
 
@@ -78,8 +78,8 @@ export class RaftNode implements PeerHost {
   readonly #cutOffListeners = new Listeners();
   #leaderlessTicks = 0;
   readonly #leader: LeaderCalls;
-  /** Members that this node has heard of before the group's own state names them. */
-  readonly #acquaintances = new Map<NodeId, Member>();
+  /** Members learned from a greeting, before the replicated group state lists them. */
+  readonly #earlyMembers = new Map<NodeId, Member>();
   /** The senders of messages since the last `#reportWaiting`. */
   readonly #heard = new Set<NodeId>();
   #isWaiting = false;
@@ -93,14 +93,14 @@ export class RaftNode implements PeerHost {
   readonly addresses = new MemberAddresses(() => this.group);
   hasBegun = false;
   self!: Member;
-  shelf!: SnapshotShelf;
-  founders!: Founders;
+  snapshots!: SnapshotStore;
+  bootstrap!: Bootstrap;
 
   private constructor(deps: RaftNodeDeps) {
     this.#deps = deps;
     this.clock = deps.clock;
     this.incarnation = Buffer.from(deps.random.bytes(16)).toString('hex');
-    // Every call to others while the node comes into its group adds a listener to this signal.
+    // Every peer call during bootstrap or join adds a listener to this signal.
     setMaxListeners(0, this.#closing.signal);
     this.#leader = new LeaderCalls({
       clock: deps.clock,
@@ -112,7 +112,7 @@ export class RaftNode implements PeerHost {
     });
   }
 
-  /** Resolves when the node takes part; a founder waits for all the others. Aborting `signal` ends the waiting. */
+  /** Resolves once the node participates. An initial member waits for all the others, unless `signal` aborts. */
   static async open(deps: RaftNodeDeps, signal?: AbortSignal): Promise<RaftNode> {
     const node = new RaftNode(deps);
     const stop = () => node.#closing.abort();
@@ -132,7 +132,7 @@ export class RaftNode implements PeerHost {
     const { options, directory, fs, clock, random, logger, makeSpace } = this.#deps;
     const identity = await openNodeFile(fs, directory, options.name, random);
     this.hasBegun = identity.hasBegun;
-    this.shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
+    this.snapshots = await SnapshotStore.open(fs, join(directory, 'snapshots'));
     const { store, stored } = await RaftLogStore.open({
       fs,
       directory: join(directory, 'log'),
@@ -159,7 +159,7 @@ export class RaftNode implements PeerHost {
       address: options.advertise ?? `${options.listen.host}:${this.#listener.port}`,
     };
     const founders = options.join.length > 0 ? [] : options.founders;
-    this.founders = new Founders(
+    this.bootstrap = new Bootstrap(
       this.self,
       founders.map(({ name }) => name),
       this.#deps.metadata !== undefined,
@@ -170,7 +170,7 @@ export class RaftNode implements PeerHost {
       {
         fs,
         directory: join(directory, 'state'),
-        shelf: this.shelf,
+        snapshots: this.snapshots,
         ...{ clock, makeSpace },
         onReplaced: () => {
           this.#replacedListeners.emit();
@@ -181,7 +181,7 @@ export class RaftNode implements PeerHost {
       async () => {
         const given =
           options.joinSecretFile === undefined ? undefined : await readSecretFile(fs, options.joinSecretFile);
-        return findPlace(this.#newcomer(given?.secret));
+        return resolveGroup(this.#joinContext(given?.secret));
       },
     );
     const { group } = this.#machine;
@@ -189,10 +189,10 @@ export class RaftNode implements PeerHost {
     const located = { group: () => this.group!, hints, logger };
     if (identity.hasBegun) {
       const start = { incarnation: this.incarnation, isAdvertised: options.advertise !== undefined };
-      this.self = { ...this.self, address: await chooseOwnAddress({ ...located, ...this.#newcomer() }, start) };
+      this.self = { ...this.self, address: await chooseOwnAddress({ ...located, ...this.#joinContext() }, start) };
     }
     await writeSecretFile(fs, this.secretPath, { secret: group.groupId, port: this.#listener.port }).catch(
-      (err: unknown) => logger.warn({ err }, 'the file with the secret of the group could not be written'),
+      (err: unknown) => logger.warn({ err }, "failed to write the group's secret file"),
     );
     if (stored === undefined) {
       if (identity.hasBegun) {
@@ -206,21 +206,21 @@ export class RaftNode implements PeerHost {
     }
     this.#start(stored ?? emptyLog(group));
     if (membersOf(group.configuration).length === 0) {
-      await askToEnter(this.#newcomer(), {
+      await requestJoin(this.#joinContext(), {
         group: () => this.group!,
         met: (members) => {
-          for (const member of members) this.#acquaintances.set(member.id, member);
+          for (const member of members) this.#earlyMembers.set(member.id, member);
         },
-        onRefused: (err) => logger.info({ err }, 'not taken into the group yet'),
+        onRefused: (err) => logger.info({ err }, 'not admitted to the group yet; retrying'),
       });
     }
     void followAddresses({
-      ...{ ...located, ...this.#newcomer(), addresses: this.addresses },
-      hasLeader: () => this.#driver!.leader !== nobody,
+      ...{ ...located, ...this.#joinContext(), addresses: this.addresses },
+      hasLeader: () => this.#driver!.leader !== noNode,
       change: (changes) => this.changeMembers(changes),
     });
-    void settleVote(
-      this.#newcomer(),
+    void requestRole(
+      this.#joinContext(),
       () => this.group!,
       (changes) => this.changeMembers(changes),
     );
@@ -229,7 +229,7 @@ export class RaftNode implements PeerHost {
   #reportWaiting(): void {
     const { clock, onWaiting } = this.#deps;
     if (this.#closing.signal.aborted) return;
-    const awaited = (this.#driver?.leader ?? nobody) === nobody ? this.#silentPeers() : [];
+    const awaited = (this.#driver?.leader ?? noNode) === noNode ? this.#silentPeers() : [];
     if (awaited.length > 0 || this.#isWaiting) onWaiting?.(awaited);
     this.#isWaiting = awaited.length > 0;
     this.#heard.clear();
@@ -241,7 +241,7 @@ export class RaftNode implements PeerHost {
     if (voters.length > 0) {
       return voters.filter(({ id }) => id !== this.self.id && !this.#heard.has(id)).map(({ name }) => name);
     }
-    const unmet = this.founders.names.filter((name) => !this.founders.members.some((met) => met.name === name));
+    const unmet = this.bootstrap.names.filter((name) => !this.bootstrap.members.some((met) => met.name === name));
     return [...unmet, ...this.#deps.options.join];
   }
 
@@ -251,27 +251,30 @@ export class RaftNode implements PeerHost {
       this.status().role === 'leader'
         ? `${other} has acknowledged changes that this node lacks`
         : `the leader ${other} lacks acknowledged changes that this node has`;
-    return new CairnError('conflict', `the metadata has diverged, as after old directories were put back: ${what}`);
+    return new CairnError(
+      'conflict',
+      `the metadata has diverged, probably because old data directories were restored: ${what}`,
+    );
   }
 
   get secretPath(): string {
     return secretPath(resolvePath(this.#deps.directory));
   }
 
-  /** With mutual TLS the certificate of a caller shows that it is a node. */
+  /** With mutual TLS no secret is needed, since the caller's certificate proves that it is a node. */
   async isClosed(): Promise<boolean> {
     if (this.#deps.options.tls !== undefined) return false;
-    // A node that is still joining has yet to receive the accounts, and must not pass on the secret that it was given.
+    // A joining node has not received the accounts yet, and must not reveal the secret that it was given.
     if (!this.group!.members.some(({ id }) => id === this.self.id)) {
       throw new CairnError('unavailable', 'this node is joining its group');
     }
     return (await this.state.count(accountRows, {})) > 0;
   }
 
-  #newcomer(secret = this.group?.groupId): Newcomer {
+  #joinContext(secret = this.group?.groupId): JoinContext {
     const { options, metadata, clock, fs } = this.#deps;
-    const way = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
-    return { options, metadata, way, founders: this.founders, versionMax: this.#versionMax };
+    const context = { links: this.#links, clock, signal: this.#closing.signal, self: this.self, fs, secret };
+    return { options, metadata, context, bootstrap: this.bootstrap, versionMax: this.#versionMax };
   }
 
   #start(stored: Parameters<typeof recoverRaft>[0]): void {
@@ -302,7 +305,7 @@ export class RaftNode implements PeerHost {
             this.#fetchSnapshot(offer.from, offer.snapshot.index).then(
               (fetched) => done(undefined, fetched),
               (error: unknown) => {
-                logger.warn({ err: error, from: this.#addressOf(offer.from) }, 'a snapshot could not be fetched');
+                logger.warn({ err: error, from: this.#addressOf(offer.from) }, 'failed to fetch a snapshot');
                 done(error instanceof CairnError ? error : new CairnError('unavailable', String(error)));
               },
             );
@@ -313,7 +316,7 @@ export class RaftNode implements PeerHost {
         soon: (callback) => void setImmediate(callback),
         onFailed: (failure) => {
           const error = failure.code === 'conflict' ? this.#divergence(failure) : failure;
-          logger.warn({ err: error }, 'this node takes no more part in its group');
+          logger.warn({ err: error }, 'this node has stopped participating in its Raft group');
           onFailed(error);
         },
       },
@@ -325,7 +328,7 @@ export class RaftNode implements PeerHost {
       this.#driver!.tick();
       this.#countLeaderless();
       this.#leader.endOthers(this.#driver!.leader);
-      // The next tick makes up for a timer that is a little late. Missed ticks are skipped: they are no silence of others.
+      // Compensate for a slightly late timer, but skip missed ticks: a local pause is not silence from the peers.
       next = Math.max(next + limits.raftTickMilliseconds, clock.monotonic());
       clock.after(next - clock.monotonic(), tick);
     };
@@ -333,16 +336,16 @@ export class RaftNode implements PeerHost {
   }
 
   /** Identifies this node in its calls to other members. */
-  #asker(): { readonly groupId: string; readonly from: bigint } {
+  #caller(): { readonly groupId: string; readonly from: bigint } {
     return { groupId: this.group!.groupId, from: BigInt(this.self.id) };
   }
 
   #addressOf(id: NodeId): string | undefined {
-    return this.addresses.of(id) ?? this.#acquaintances.get(id)?.address;
+    return this.addresses.of(id) ?? this.#earlyMembers.get(id)?.address;
   }
 
   #describe(id: NodeId): string {
-    const member = this.group?.members.find((each) => each.id === id) ?? this.#acquaintances.get(id);
+    const member = this.group?.members.find((each) => each.id === id) ?? this.#earlyMembers.get(id);
     return `${member?.name ?? 'a new member'} at ${this.#addressOf(id)}`;
   }
 
@@ -350,8 +353,8 @@ export class RaftNode implements PeerHost {
     const address = this.#addressOf(from);
     if (address === undefined) throw new CairnError('unavailable', 'the address of the leader is not known');
     const { fs } = this.#deps;
-    const target = { fs, directory: this.shelf.directory };
-    return fetchSnapshot(this.#links.clientAt(address), { ...this.#asker(), index }, target, this.#closing.signal);
+    const target = { fs, directory: this.snapshots.directory };
+    return fetchSnapshot(this.#links.clientAt(address), { ...this.#caller(), index }, target, this.#closing.signal);
   }
 
   get #versionMax(): number {
@@ -362,7 +365,7 @@ export class RaftNode implements PeerHost {
     return this.#machine?.group;
   }
 
-  /** The applied state of this node. It is another object after `onReplaced`. */
+  /** This node's applied state. A new object after `onReplaced`. */
   get state(): KvState {
     return this.#machine!.state;
   }
@@ -371,14 +374,14 @@ export class RaftNode implements PeerHost {
     return this.#driver!.status();
   }
 
-  /** Calls back when `state` has been replaced. Returns a function that stops that. */
+  /** Calls back when `state` has been replaced. Returns a function that unsubscribes. */
   onReplaced(listener: () => void): () => void {
     return this.#replacedListeners.add(listener);
   }
 
   /**
-   * Calls back when no leader has been known for `raftCutOffTicks`,
-   * at once if it is so already. Returns a function that stops that.
+   * Calls back when no leader has been known for `raftCutOffTicks`, immediately if that is already so. Returns a
+   * function that unsubscribes.
    */
   onCutOff(listener: () => void): () => void {
     if (this.#leaderlessTicks >= limits.raftCutOffTicks) listener();
@@ -386,7 +389,7 @@ export class RaftNode implements PeerHost {
   }
 
   #countLeaderless(): void {
-    this.#leaderlessTicks = this.#driver!.leader === nobody ? this.#leaderlessTicks + 1 : 0;
+    this.#leaderlessTicks = this.#driver!.leader === noNode ? this.#leaderlessTicks + 1 : 0;
     if (this.#leaderlessTicks === limits.raftCutOffTicks) this.#cutOffListeners.emit();
   }
 
@@ -402,22 +405,23 @@ export class RaftNode implements PeerHost {
     });
   }
 
-  /** Has the leader apply the command. After `timeout` and `unavailable` it may have been applied, or may still be. */
+  /** Proposes a command through the leader. After `timeout` or `unavailable` it may have been or still be applied. */
   async propose(command: Uint8Array): Promise<KvOutcome> {
     return this.#leader.call(
       () => this.proposeHere(command),
       (client, options) =>
-        client.propose({ ...this.#asker(), command }, options).then(({ result }) => outcomeOf(result)),
+        client.propose({ ...this.#caller(), command }, options).then(({ result }) => outcomeOf(result)),
       (outcome) => outcome instanceof CairnError && outcome.code === 'unavailable',
     );
   }
 
-  /** Resolves when this node's applied state holds everything that any node answered before the call. */
+  /** Resolves once the applied state includes every write that any node acknowledged before the call. */
   readable(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#driver!.read((outcome) => {
         if (outcome === 'ready') resolve();
-        else if (outcome === 'overloaded') reject(new CairnError('overloaded', 'too many reads wait for the leader'));
+        else if (outcome === 'overloaded')
+          reject(new CairnError('overloaded', 'too many reads are waiting for the leader'));
         else reject(noLeader());
       });
     });
@@ -426,22 +430,22 @@ export class RaftNode implements PeerHost {
   async changeMembers(changes: readonly MemberRequest[]): Promise<Group> {
     return this.#leader.call(
       async () => {
-        await leadChangeOfMembers(this.#driver!, this.group!, changes);
+        await changeMembersAsLeader(this.#driver!, this.group!, changes);
         return this.group!;
       },
       async (client, options) =>
-        groupAnswered(await client.changeMembers(changeRequest(this.group!.groupId, changes), options)),
+        groupOfResponse(await client.changeMembers(changeRequest(this.group!.groupId, changes), options)),
     );
   }
 
   /**
-   * Allows entries of a newer version, for good, and refuses nodes that do not understand them. `failed_precondition` names members
-   * that do not, and `unavailable` those that have not said so yet.
+   * Permanently raises the cluster version, which locks out nodes that do not support it. Throws `failed_precondition`
+   * naming such members, or `unavailable` naming those that have not reported their version.
    */
   async raiseVersion(version: number): Promise<void> {
     await this.#leader.call(
-      () => leadRaiseOfVersion(this.#driver!, this.group!, version),
-      async (client, options) => void (await client.raiseVersion({ ...this.#asker(), version }, options)),
+      () => raiseVersionAsLeader(this.#driver!, this.group!, version),
+      async (client, options) => void (await client.raiseVersion({ ...this.#caller(), version }, options)),
     );
   }
 
@@ -452,7 +456,7 @@ export class RaftNode implements PeerHost {
     return [{ id: this.self.id, nextIndex: lastIndex + 1, matchIndex: stableIndex }, ...others];
   }
 
-  /** How far the other members are. Empty while there is no leader. */
+  /** The replication progress of the other members. Empty while there is no leader. */
   async progress(): Promise<readonly PeerProgress[]> {
     const { role, leader } = this.status();
     const all = role === 'leader' ? this.progressHere() : await this.#progressAt(leader);
@@ -463,7 +467,7 @@ export class RaftNode implements PeerHost {
     const address = this.#addressOf(leader);
     if (address === undefined) return [];
     const options = { timeoutMs: limits.raftHelloMillisecondsMax };
-    const { members } = await this.#links.clientAt(address).progress(this.#asker(), options);
+    const { members } = await this.#links.clientAt(address).progress(this.#caller(), options);
     return members.map(({ id, nextIndex, matchIndex }) => ({
       id: safeNumber(id),
       nextIndex: safeNumber(nextIndex),

@@ -1,6 +1,6 @@
-// The way back after the loss of a majority: what one node has left becomes a group of its own
-// with a new id, so that no node of the old group can take part in it. Every entry in its log
-// counts, whether it was known to be committed or not. What only the lost nodes had is lost.
+// Disaster recovery after the loss of a quorum: one surviving node becomes a single-member group. It gets a new group
+// id, so that no node of the old group can take part. Every entry in its log is applied, whether or not it was known to
+// be committed. Entries that only the lost nodes had are lost.
 
 import { join } from 'node:path';
 import type { Clock } from '../../base/clock.js';
@@ -8,14 +8,14 @@ import { CairnError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { FileSystem } from '../../lib/log/file-system.js';
 import { votersOnly } from '../../lib/raft/configuration.js';
-import { nobody } from '../../lib/raft/node-id.js';
+import { noNode } from '../../lib/raft/node-id.js';
 import type { Txn } from '../kv.js';
 import { encodeCommand } from './command-codec.js';
 import { firstVersion, type Group, type Member, newestVersion, refuseNewer } from './group.js';
 import { KvStateMachine } from './kv-state-machine.js';
 import { readNodeFile } from './node-file.js';
 import { RaftLogStore } from './raft-log-store.js';
-import { SnapshotShelf } from './snapshot-store.js';
+import { SnapshotStore } from './snapshot-store.js';
 
 export interface RecoverDeps {
   /** The directory of the node, which must not be running. */
@@ -23,7 +23,7 @@ export interface RecoverDeps {
   readonly fs: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
-  /** What is to change in the metadata because this member is lost. Applying it twice must do no harm. */
+  /** Returns the metadata changes to make for a lost member. They must be idempotent. */
   readonly txnFor?: (lost: Member) => Txn;
 }
 
@@ -53,8 +53,9 @@ export async function lastEntryOf({
 export async function recoverAlone(deps: RecoverDeps): Promise<Recovered> {
   const { directory, fs, clock, random, txnFor } = deps;
   const identity = await readNodeFile(fs, directory);
-  if (identity?.hasBegun !== true) throw new CairnError('not_found', `${directory} holds no node of a group`);
-  const shelf = await SnapshotShelf.open(fs, join(directory, 'snapshots'));
+  if (identity?.hasBegun !== true)
+    throw new CairnError('not_found', `${directory} does not hold a member of a Raft group`);
+  const snapshots = await SnapshotStore.open(fs, join(directory, 'snapshots'));
   const { store, stored } = await RaftLogStore.open({ fs, directory: join(directory, 'log'), random, clock });
   try {
     if (stored === undefined) throw new CairnError('corrupt', 'the node has lost its log');
@@ -62,7 +63,7 @@ export async function recoverAlone(deps: RecoverDeps): Promise<Recovered> {
       {
         fs,
         directory: join(directory, 'state'),
-        shelf,
+        snapshots,
         clock,
         onReplaced: () => {},
         onGroup: () => {},
@@ -74,7 +75,8 @@ export async function recoverAlone(deps: RecoverDeps): Promise<Recovered> {
       await machine.applyAll(stored.entries);
       const { members } = machine.group;
       const self = members.find(({ id }) => id === identity.id);
-      if (self === undefined) throw new CairnError('failed_precondition', `${identity.name} is no member of its group`);
+      if (self === undefined)
+        throw new CairnError('failed_precondition', `${identity.name} is not a member of its group`);
       const lost = members.filter(({ id }) => id !== identity.id);
       const commands =
         txnFor === undefined ? [] : lost.map((member) => encodeCommand({ kind: 'txn', txn: txnFor(member) }));
@@ -96,7 +98,7 @@ export async function recoverAlone(deps: RecoverDeps): Promise<Recovered> {
       };
       await machine.rewriteGroup(group);
       const { index, term } = group;
-      const hardState = { term: Math.max(term, stored.hardState.term), vote: nobody, commit: index };
+      const hardState = { term: Math.max(term, stored.hardState.term), vote: noNode, commit: index };
       await store.begin({ hardState, base: { index, term }, entries: [] });
       return { self, lost, index };
     } finally {

@@ -1,6 +1,6 @@
-// A snapshot: all rows of the state machine in one file, named after the index it was taken at and its BLAKE3 hash. The
-// file begins with a magic. Then come the rows in order, each preceded by the lengths of its key and value (u32,
-// big-endian). A fetched snapshot is checked against the hash before a row of it is used. docs/FORMATS.md has the bytes.
+// The snapshot file: all rows of the state machine, in a file named by its index and BLAKE3 hash. After a magic number
+// come the rows in order, each preceded by its key and value lengths (u32, big-endian). A fetched snapshot is verified
+// against the hash before it is used. docs/reference/formats.md has the format.
 
 import { join } from 'node:path';
 import { type BlobHash, hashesEqual, hashHex } from '../../base/digest.js';
@@ -74,7 +74,7 @@ function lengths(key: Uint8Array, value: Uint8Array): Uint8Array {
 /** Fills an empty database with the rows of a snapshot. Throws `corrupt` if the file does not match its hash. */
 export async function loadSnapshot(fs: FileSystem, { path, hash }: SnapshotFile, db: RowDb): Promise<void> {
   const file = await fs.open(path, 'read');
-  if (file === undefined) throw new CairnError('storage', `the snapshot ${path} is gone`);
+  if (file === undefined) throw new CairnError('storage', `the snapshot ${path} is missing`);
   const hasher = createHasher();
   let settled = false;
   try {
@@ -104,7 +104,7 @@ export async function loadSnapshot(fs: FileSystem, { path, hash }: SnapshotFile,
   }
 }
 
-/** Reads a file from its beginning to its end, a piece at a time. */
+/** A buffered sequential reader. */
 class SnapshotBytes {
   readonly #file: OpenFile;
   readonly #onBytes: (piece: Uint8Array) => void;
@@ -134,5 +134,5 @@ class SnapshotBytes {
 }
 
 function damaged(path: string): CairnError {
-  return new CairnError('corrupt', `the snapshot ${path} is not what it was`);
+  return new CairnError('corrupt', `the snapshot ${path} is damaged`);
 }

@@ -1,4 +1,4 @@
-// The snapshots a node has made for others to fetch. Only the newest can be opened; files that are open stay readable.
+// The snapshots that a node offers to others. Only the newest can be opened; files already open stay readable.
 
 import { join } from 'node:path';
 import { CairnError } from '../../base/errors.js';
@@ -10,7 +10,7 @@ export interface OpenSnapshot {
   readonly file: OpenFile;
 }
 
-export class SnapshotShelf {
+export class SnapshotStore {
   readonly directory: string;
   readonly #fs: FileSystem;
   #newest: { readonly index: number; readonly snapshot: SnapshotFile } | undefined;
@@ -20,14 +20,14 @@ export class SnapshotShelf {
     this.directory = directory;
   }
 
-  /** Removes whatever an earlier process left: this process has not offered it to any node. */
-  static async open(fs: FileSystem, directory: string): Promise<SnapshotShelf> {
+  /** Deletes any files from an earlier process, which this process has not offered to any node. */
+  static async open(fs: FileSystem, directory: string): Promise<SnapshotStore> {
     await fs.makeDirectory(directory);
     for (const name of await fs.list(directory)) await fs.remove(join(directory, name));
-    return new SnapshotShelf(fs, directory);
+    return new SnapshotStore(fs, directory);
   }
 
-  /** Replaces the snapshot before. Its file can still be read by those who have it open. */
+  /** Replaces the previous snapshot. Readers that have its file open are unaffected. */
   put(index: number, snapshot: SnapshotFile): void {
     const before = this.#newest;
     this.#newest = { index, snapshot };
@@ -40,7 +40,7 @@ export class SnapshotShelf {
     const newest = this.#newest;
     const file = newest?.index === index ? await this.#fs.open(newest.snapshot.path, 'read') : undefined;
     if (newest === undefined || file === undefined) {
-      throw new CairnError('not_found', `there is no snapshot of ${index}`);
+      throw new CairnError('not_found', `no snapshot at index ${index}`);
     }
     return { snapshot: newest.snapshot, file };
   }

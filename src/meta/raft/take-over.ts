@@ -1,5 +1,5 @@
-// How the metadata that a machine has kept alone becomes the state that a group begins with. The database is moved as it is, so
-// that at any moment it is whole in one place or the other, and needs no second room on the disk.
+// Adopts a single-node metadata database as the initial state of a Raft group. The database is renamed, not copied, so
+// it is always complete in one place or the other, and needs no extra disk space.
 
 import { dirname, join } from 'node:path';
 import type { LevelDbOptions } from '../../lib/leveldb/level-db.js';
@@ -13,16 +13,16 @@ const takenName = 'taken-over';
 
 export interface TakeOverDeps {
   readonly fs: FileSystem;
-  /** The database of a `LevelKv`, which nobody has open. */
+  /** The directory of a `LevelKv` database, which must not be open. */
   readonly from: string;
-  /** Where the group's state is kept. */
+  /** The directory of the group's state. */
   readonly directory: string;
-  /** What the group adds to the database. */
+  /** The rows that the group adds to the database. */
   readonly rows: readonly RowChange[];
   readonly level?: LevelDbOptions | undefined;
 }
 
-/** Moves the database. Until that has happened, the machine alone can still go on with it. Durable when it resolves. */
+/** Moves the database. Until the rename, it is still usable by a single node. Durable when it resolves. */
 export async function takeOver({ fs, from, directory, rows, level }: TakeOverDeps): Promise<void> {
   const db = await openLevelRowDb(from, level);
   const state = await KvState.open(db);
@@ -39,10 +39,10 @@ export async function takeOver({ fs, from, directory, rows, level }: TakeOverDep
 }
 
 /**
- * Makes a database that was moved into `directory` the one called `name` there. `announce` is called first: it records that this is
- * the database that counts. Does nothing if none was moved.
+ * Completes an adoption by renaming the moved database to `name`. First calls `announce`, which must record it as the
+ * active database. Does nothing if no database was moved.
  */
-export async function settleTaken(
+export async function finishTakeOver(
   fs: FileSystem,
   directory: string,
   name: string,
