@@ -18,7 +18,7 @@ async function begin() {
   return { clock, kv, put };
 }
 
-it('tells what happened between two revisions, and ends', async () => {
+it('yields the changes between two revisions, and ends', async () => {
   const { clock, kv, put } = await begin();
   await put('a');
   const from = await put('b');
@@ -29,13 +29,13 @@ it('tells what happened between two revisions, and ends', async () => {
   expect(clock.waiting).toBe(0);
 });
 
-it('makes a change of its own where the last revision is that of somebody else', async () => {
+it('writes a key if the last revision belongs to another application', async () => {
   const { clock, kv, put } = await begin();
   const from = await put('a');
   const to = await put('theirs');
   const shared: Pick<KvStore, 'watch' | 'txn'> = {
     txn: (txn) => kv.txn(txn),
-    // As an etcd shows it that others write to, too.
+    // As in an etcd that other applications also write to.
     async *watch(...args) {
       for await (const batch of kv.watch(...args)) if (batch.revision !== to) yield batch;
     },

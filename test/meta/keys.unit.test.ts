@@ -1,10 +1,10 @@
-// Short and long keys go different ways, which must come to the same.
+// Short and long keys take different code paths, which must agree.
 
 import { expect } from 'vitest';
 import { compareKeys, keyName } from '../../src/meta/keys.js';
 import { itRandom } from '../support/it-random.js';
 
-itRandom('keys have the order and the names that Node gives their bytes', 300, (random) => {
+itRandom("key order and names agree with Node's Buffer", 300, (random) => {
   const shared = random.bytes(random.below(400));
   const anyKey = () => Uint8Array.from([...shared, ...random.bytes(random.below(3))]);
   const [a, b] = [anyKey(), anyKey()];

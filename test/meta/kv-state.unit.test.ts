@@ -1,4 +1,4 @@
-// The state machine by itself: entries in batches of any size, machines that stop at any write, disks that forget.
+// The state machine alone, with batches of any size, crashes at any write, and disks that lose data.
 
 import { describe, expect, it } from 'vitest';
 import { CairnError, errorCode } from '../../src/base/errors.js';
@@ -20,7 +20,7 @@ interface Life {
   readonly revisions: readonly number[];
 }
 
-/** Entries as a log might have them, and what each must be answered. */
+/** Random log entries, with the expected outcome of each. */
 function makeLife(random: SeededRandom, count: number): Life {
   const model = new KvModel(1);
   const any = new RandomTxns(random, textKey(''));
@@ -79,14 +79,14 @@ async function allChanges(state: KvState, from: number): Promise<WatchBatch[]> {
   return all;
 }
 
-describe('random lives', () => {
+describe('random histories', () => {
   itRandom('end the same, however their entries are batched', 5, async (random) => {
     const { entries, outcomes, model } = makeLife(random, 120);
     const state = await KvState.open(new ForgetfulRowDb());
     for (let i = 0; i < entries.length; ) {
       const count = random.between(1, 40);
-      const answers = await state.apply(entries.slice(i, i + count));
-      expect(plain(codes(answers))).toEqual(plain(outcomes.slice(i, i + count)));
+      const results = await state.apply(entries.slice(i, i + count));
+      expect(plain(codes(results))).toEqual(plain(outcomes.slice(i, i + count)));
       i += count;
     }
     expect(state.appliedIndex).toBe(entries.at(-1)!.index);
@@ -94,42 +94,38 @@ describe('random lives', () => {
     await state.close();
   });
 
-  itRandom(
-    'go on after a crash from an entry that had been applied, and answer the rest as before',
-    10,
-    async (random) => {
-      const { entries, outcomes, model, revisions } = makeLife(random, 80);
-      let db = new ForgetfulRowDb();
-      let state = await KvState.open(db);
-      let answered = 0;
-      for (let i = 0; i < entries.length; ) {
-        const count = random.between(1, 20);
-        const stopsIn = random.chance(0.3) ? random.below(3) : Number.POSITIVE_INFINITY;
-        db.failAfter(stopsIn);
-        const answers = await state.apply(entries.slice(i, i + count)).catch((error) => errorCode(error));
-        if (answers !== 'storage') {
-          const done = (answers as KvOutcome[]).length;
-          expect(plain(codes(answers as KvOutcome[]))).toEqual(plain(outcomes.slice(i, i + done)));
-          answered = Math.max(answered, i + done);
-          i += done;
-          if (stopsIn === Number.POSITIVE_INFINITY) continue;
-        }
-        const crashed = await db.crash(random);
-        await state.close();
-        db = crashed;
-        state = await KvState.open(db);
-        i = entries.findIndex(({ index }) => index > state.appliedIndex);
-        if (i < 0) i = entries.length;
-        // Nothing that was answered and had changed something is lost, and nothing is applied by half.
-        expect(state.revision).toBe(revisions[i - 1] ?? 1);
-        expect(state.revision).toBeGreaterThanOrEqual(revisions[answered - 1] ?? 1);
+  itRandom('resume after a crash from an applied entry, with the same outcomes for the rest', 10, async (random) => {
+    const { entries, outcomes, model, revisions } = makeLife(random, 80);
+    let db = new ForgetfulRowDb();
+    let state = await KvState.open(db);
+    let acknowledged = 0;
+    for (let i = 0; i < entries.length; ) {
+      const count = random.between(1, 20);
+      const stopsIn = random.chance(0.3) ? random.below(3) : Number.POSITIVE_INFINITY;
+      db.failAfter(stopsIn);
+      const results = await state.apply(entries.slice(i, i + count)).catch((error) => errorCode(error));
+      if (results !== 'storage') {
+        const done = (results as KvOutcome[]).length;
+        expect(plain(codes(results as KvOutcome[]))).toEqual(plain(outcomes.slice(i, i + done)));
+        acknowledged = Math.max(acknowledged, i + done);
+        i += done;
+        if (stopsIn === Number.POSITIVE_INFINITY) continue;
       }
-      await expectLikeModel(state, model, random);
+      const crashed = await db.crash(random);
       await state.close();
-    },
-  );
+      db = crashed;
+      state = await KvState.open(db);
+      i = entries.findIndex(({ index }) => index > state.appliedIndex);
+      if (i < 0) i = entries.length;
+      // No acknowledged change is lost, and no entry is half applied.
+      expect(state.revision).toBe(revisions[i - 1] ?? 1);
+      expect(state.revision).toBeGreaterThanOrEqual(revisions[acknowledged - 1] ?? 1);
+    }
+    await expectLikeModel(state, model, random);
+    await state.close();
+  });
 
-  itRandom('leave nothing behind that is superfluous once all is compacted and swept', 1, async (random) => {
+  itRandom('leave no obsolete rows after compaction and sweeping', 1, async (random) => {
     const { entries, model } = makeLife(random, 300);
     const db = new ForgetfulRowDb();
     const state = await KvState.open(db);
@@ -143,7 +139,7 @@ describe('random lives', () => {
 });
 
 describe('changes', () => {
-  it('are found in any write, and cost no read where the last one had none', async () => {
+  it('are found after any write, without a read if the last write missed the span', async () => {
     let reads = 0;
     class CountingRowDb extends ForgetfulRowDb {
       override cursor(...asked: Parameters<ForgetfulRowDb['cursor']>) {
@@ -171,8 +167,8 @@ describe('changes', () => {
   });
 });
 
-describe('compaction beside a slow reader', () => {
-  /** Reads of values wait until they are let go. */
+describe('compaction during a slow read', () => {
+  /** Value reads block until they are released. */
   class SlowRowDb extends ForgetfulRowDb {
     authorizer: Promise<void> | undefined;
 
@@ -188,7 +184,7 @@ describe('compaction beside a slow reader', () => {
       command: { kind: 'txn', txn: { success: [put(textKey('a'), `${i}`)] } },
     }));
 
-  it('changes that are forgotten while they are read are out of range; the present is read all the same', async () => {
+  it('changes compacted during a read are out of range, and current values stay readable', async () => {
     const db = new SlowRowDb();
     const state = await KvState.open(db);
     await state.apply(puts(3));
@@ -210,12 +206,12 @@ describe('compaction beside a slow reader', () => {
     await state.close();
   });
 
-  it('a state opened again goes on sweeping', async () => {
+  it('a reopened state resumes sweeping', async () => {
     const db = new ForgetfulRowDb();
     const state = await KvState.open(db);
     await state.apply(puts(50));
     await state.apply([{ index: 51, command: { kind: 'compact', revision: state.revision } }]);
-    // What is written now may have met no step of the sweep yet.
+    // A row written now may not have been swept yet.
     const crashed = await db.crash(seededRandom(1));
     await state.close();
     const again = await KvState.open(crashed);
@@ -244,11 +240,11 @@ describe('a failed write', () => {
     await state.close();
   });
 
-  it('takes nothing back from entries before it', async () => {
+  it('does not undo earlier entries', async () => {
     const db = new ForgetfulRowDb();
     const state = await KvState.open(db);
     db.failAfter(1);
-    // A read of what the batch has changed makes that durable first.
+    // Reading a range that the batch has changed flushes the batch first.
     const reading = entry(2, { kind: 'range', range: everyKey });
     expect(await state.apply([entry(1), reading])).toMatchObject([{ succeeded: true, revision: 2 }]);
     expect(state.appliedIndex).toBe(1);
@@ -256,7 +252,7 @@ describe('a failed write', () => {
   });
 });
 
-describe('what is not ours', () => {
+describe('foreign or damaged data', () => {
   it.each([
     ['rows of something else', 'x', 'anything'],
     ['another format', 'm/format', 'cairn metadata 9'],

@@ -4,10 +4,10 @@ import { LevelKv } from '../../src/meta/level-kv.js';
 import { MemoryRowDb } from '../../src/meta/memory-row-db.js';
 import { withinAMinute } from '../support/hang.js';
 
-it('answers a call whenever it comes, also just as the last one before it was answered', async () => {
+it('completes a call whenever it arrives, even just as the previous one completes', async () => {
   const kv = new LevelKv(await KvState.open(new MemoryRowDb()), 'test');
   const put = () => kv.txn({ success: [{ kind: 'put', key: Buffer.from('a'), value: Buffer.from('b') }] });
-  // In memory, a transaction is done after some tens of them.
+  // In memory, a transaction takes a few dozen microtasks.
   for (let steps = 0; steps < 200; steps++) {
     const first = put();
     for (let step = 0; step < steps; step++) await undefined;

@@ -1,4 +1,4 @@
-// The bytes of docs/FORMATS.md, and the order of keys.
+// The row encoding of docs/reference/formats.md, and the order of row keys.
 
 import { describe, expect, it } from 'vitest';
 import { errorCode } from '../../src/base/errors.js';
@@ -42,13 +42,13 @@ describe('bytes', () => {
     const change = { deleted: false, previous: 7, key };
     expect(hex(encodeChange(changeKey(258, 3), change))).toMatch(/^01000700000000000000(00){16}610062[0-9a-f]{8}$/);
     expect(hex(encodeState({ revision: 5, compacted: 4, appliedIndex: 9 }))).toBe(
-      // The checksum as another implementation of CRC-32 has it, over `m/state` and the bytes before.
+      // The checksum from an independent CRC-32 implementation, over `m/state` and the preceding bytes.
       '0100050000000000000004000000000000000900000000000000bc83d6fe',
     );
     expect(hex(stateKey)).toBe(hex(textKey('m/state')));
   });
 
-  it('of another key, of another format, or cut, are corrupt', () => {
+  it('with the wrong key or format, or truncated, are corrupt', () => {
     const row = encodeHead(headKey(textKey('a')), { createRevision: 1, revision: 2, version: 3 });
     const cases: [Uint8Array, Uint8Array][] = [
       [headKey(textKey('b')), row],
@@ -76,7 +76,7 @@ describe('bytes', () => {
 });
 
 describe('order', () => {
-  itRandom('of versions is that of keys, and then the newest first; bounds hold what they say', 500, (random) => {
+  itRandom('of versions is by key, then newest first, and the bounds match', 500, (random) => {
     const anyKey = () => random.bytes(random.between(1, 4)).map((byte) => (random.chance(0.7) ? byte % 3 : byte));
     const [a, b] = [anyKey(), anyKey()];
     const [ra, rb] = [random.between(1, 5), random.between(1, 5)];

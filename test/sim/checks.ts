@@ -1,4 +1,4 @@
-// What must hold after every event, whatever happened. A broken rule throws a `Violation`.
+// The invariants that must hold after every event. A broken one throws a `Violation`.
 
 import { type Configuration, isJoint } from '../../src/lib/raft/configuration.js';
 import type { Entry } from '../../src/lib/raft/entry.js';
@@ -32,7 +32,7 @@ export interface Observed {
    * begins there or earlier, and the term is this one or a later one.
    */
   readonly durableGroup: { readonly index: number; readonly term: number };
-  /** Whether the node has yet to write what follows from what it was told. */
+  /** Whether the node has input whose effects it has not written yet. */
   readonly isLagging: boolean;
   /** Ticks since the oldest write that is not acknowledged yet. */
   readonly stalledTicks: number;
@@ -46,7 +46,7 @@ interface Seen {
   /** The committed entries of its log have been compared up to this index. */
   checked: number;
   isLeader: boolean;
-  /** What the node committed as a leader and was not compared yet: the last index, and the configuration that was counted. */
+  /** What the node committed as leader since the last check: the last index, and the configuration that it counted. */
   counted: { readonly end: number; readonly configuration: Configuration }[];
 }
 
@@ -66,8 +66,8 @@ export class Checks {
   readonly #nodes: ReadonlyMap<number, Observed>;
   readonly #leaders = new Map<number, number>();
   readonly #votes = new Map<string, number>();
-  /** The highest term that a node has made promises in. */
-  readonly #promised = new Map<number, number>();
+  /** The highest term in which each node has voted or acknowledged entries. */
+  readonly #respondedTerm = new Map<number, number>();
   readonly #seen = new Map<number, Seen>();
   /** Every entry that ever was in a log, by index and term. */
   readonly #entries = new Map<number, Known>();
@@ -81,7 +81,7 @@ export class Checks {
     this.#nodes = nodes;
   }
 
-  /** A batch is about to be written: equal index and term mean equal entries, and equal logs before them. */
+  /** Checks log matching before a write: equal index and term imply equal entries and equal logs before them. */
   write(node: Observed, { entries, hardState, snapshot }: WriteBatch): void {
     const { written } = node;
     if (hardState.term < written.hardState.term) throw new Violation('terms only grow', `node ${node.id}`);
@@ -105,7 +105,7 @@ export class Checks {
     }
   }
 
-  /** A log may have a change of members only if it also says, just as durably, that the earlier changes are committed. */
+  /** A log may hold a configuration change only if it durably records that the earlier ones are committed. */
   #oneChangeAtATime({ id, written }: Observed, entries: readonly Entry[], commit: number): void {
     const added = entries.filter(({ kind }) => kind === 'config');
     if (added.length === 0) return;
@@ -179,7 +179,7 @@ export class Checks {
   #stableIsDurable({ id, written, durable }: Observed, stable: number): void {
     if (stable <= written.base.index || stable <= durable.base.index) return;
     if (durable.termAt(stable) !== written.termAt(stable)) {
-      throw new Violation('promises are durable', `node ${id} takes ${stable} for durable`);
+      throw new Violation('acknowledged state is durable', `node ${id} takes ${stable} for durable`);
     }
   }
 
@@ -229,19 +229,19 @@ export class Checks {
     if (held !== 'won') throw new Violation('committed is durable', `${index}@${term} is not on a quorum of disks`);
   }
 
-  /** Called when a node sends a message. What the message promises must be on the disk. */
+  /** Called when a node sends a message. The state that the message vouches for must be durable. */
   sends({ id, durable, durableGroup }: Observed, message: Message): void {
     const { hardState } = durable;
     const heldIndex = Math.max(durable.peakIndex, durableGroup.index);
     const isVote = (message.type === 'vote' || message.type === 'vote-response') && !message.pre;
-    // What a message of an older term promises may have been replaced since: it could have been sent earlier.
+    // Entries acknowledged in an older term may have been overwritten since: the message could have been sent earlier.
     const isThisTerm = hardState.term === message.term;
     const heldTerm = Math.max(hardState.term, durableGroup.term);
     if (heldTerm < message.term && message.type === 'append-response' && !message.rejected) {
-      throw new Violation('promises are durable', `node ${id} accepts entries in term ${message.term}`);
+      throw new Violation('acknowledged state is durable', `node ${id} accepts entries in term ${message.term}`);
     }
     if (isThisTerm && message.type === 'append-response' && !message.rejected && message.index > heldIndex) {
-      throw new Violation('promises are durable', `node ${id} says it has ${message.index}`);
+      throw new Violation('acknowledged state is durable', `node ${id} says it has ${message.index}`);
     }
     if (isVote && (message.type === 'vote' || message.granted)) {
       const candidate = message.type === 'vote' ? id : message.to;
@@ -250,10 +250,10 @@ export class Checks {
       if (voted !== candidate) throw new Violation('one vote a term', `node ${id} in ${message.term}`);
       this.#votes.set(key, candidate);
       const isKept = hardState.term > message.term || (hardState.term === message.term && hardState.vote === candidate);
-      if (!isKept) throw new Violation('promises are durable', `node ${id} votes in term ${message.term}`);
+      if (!isKept) throw new Violation('acknowledged state is durable', `node ${id} votes in term ${message.term}`);
     }
-    const isPromise = isVote || message.type === 'append-response';
-    if (isPromise) this.#promised.set(id, Math.max(this.#promised.get(id) ?? 0, message.term));
+    const isBinding = isVote || message.type === 'append-response';
+    if (isBinding) this.#respondedTerm.set(id, Math.max(this.#respondedTerm.get(id) ?? 0, message.term));
   }
 
   /** Called when an entry is applied. It must be the same on every node, and the cluster version must allow it. */
@@ -273,15 +273,16 @@ export class Checks {
     if (committed === undefined || committed.term !== entry.term) {
       throw new Violation('applied is committed', `node ${node.id} at ${entry.index}@${entry.term}`);
     }
-    if (entry.version > clusterVersion) throw new Violation('versions are gated', `node ${node.id} at ${entry.index}`);
+    if (entry.version > clusterVersion)
+      throw new Violation('entries respect the cluster version', `node ${node.id} at ${entry.index}`);
   }
 
   /** Called when a node starts again with what its disk held. */
   restarts(node: Observed, term: number, commit: number): void {
     const { id } = node;
-    const promised = this.#promised.get(id) ?? 0;
-    if (term < promised)
-      throw new Violation('terms only grow', `node ${id} restarts in ${term}, promised in ${promised}`);
+    const respondedTerm = this.#respondedTerm.get(id) ?? 0;
+    if (term < respondedTerm)
+      throw new Violation('terms only grow', `node ${id} restarts in ${term}, but responded in ${respondedTerm}`);
     if (commit > this.commitIndex) throw new Violation('committed entries agree', `node ${id} restarts with ${commit}`);
     this.#seen.set(id, { term, commit, checked: 1, isLeader: false, counted: [] });
   }

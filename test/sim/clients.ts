@@ -1,5 +1,5 @@
-// Clients of the group. Each has one operation under way at a time, on any node, and records what it called,
-// what came back, and when. A write whose outcome the client does not learn stays open in the history.
+// Simulated clients. Each has one operation in flight, on any node, and records its call, result and times. A write
+// whose outcome the client never learns stays open in the history.
 
 import type { ProposalOutcome } from '../../src/lib/raft/driver-deps.js';
 import type { SeededRandom } from '../support/random.js';
@@ -18,7 +18,7 @@ export class Clients {
   readonly #random: SeededRandom;
   readonly #nodes: () => readonly SimNode[];
   readonly #thinkMax: number;
-  readonly #underWay = new Set<{ readonly command: Command; readonly called: number }>();
+  readonly #inFlight = new Set<{ readonly command: Command; readonly called: number }>();
   #isStopped = false;
   #nextValue = 1;
   /** The highest index of a write that a client knows to be done. */
@@ -41,11 +41,11 @@ export class Clients {
     for (let client = 0; client < count; client++) this.#later();
   }
 
-  /** Starts no new operations. Those under way get no outcome and stay open in the history. */
+  /** Starts no new operations. Those in flight get no outcome and stay open in the history. */
   stop(): void {
     this.#isStopped = true;
-    for (const { command, called } of this.#underWay) this.#recordWrite(command, called, undefined, undefined);
-    this.#underWay.clear();
+    for (const { command, called } of this.#inFlight) this.#recordWrite(command, called, undefined, undefined);
+    this.#inFlight.clear();
   }
 
   /** The first register whose history is not linearizable. */
@@ -102,9 +102,9 @@ export class Clients {
     const called = this.#queue.steps;
     const attempt = { command, called };
     const isUp = node.call((driver) => {
-      this.#underWay.add(attempt);
+      this.#inFlight.add(attempt);
       driver.propose(encodeCommand(command, padding), version, (outcome) => {
-        if (!this.#underWay.delete(attempt)) return;
+        if (!this.#inFlight.delete(attempt)) return;
         const next = outcome.kind === 'refused' && this.#nodes().find(({ id }) => id === outcome.leader);
         if (next && next !== node && attempts > 1) {
           this.#queue.after(1, () => this.#write(next, kind, key, attempts - 1));

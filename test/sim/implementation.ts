@@ -1,5 +1,5 @@
-// What the simulator runs: the product's code, or a copy of its compiled form
-// with one bug planted in it. The product itself has nothing for this purpose.
+// The code that the simulator runs: the product, or a compiled copy with one planted bug. The product itself has no
+// hooks for this.
 
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ export interface Implementation {
 
 export const realImplementation: Implementation = { RaftDriver, recoverRaft, emptyLog, foundingGroup, joiningGroup };
 
-/** A change of the compiled code: in this file `find`, which must occur exactly once, is replaced. */
+/** A mutation of a compiled file: `find`, which must occur exactly once, is replaced. */
 export interface Mutation {
   readonly file: string;
   readonly find: string;

@@ -35,7 +35,7 @@ function parseLog(text: string): HistoryOperation[] {
     }
     const call = open.get(process)!;
     open.delete(process);
-    // A read that failed says nothing. A compare that failed says that the value was another.
+    // A failed read proves nothing. A failed compare proves that the value was different.
     if (event === 'fail' && name === 'read') return;
     const returned = event === 'info' ? undefined : at;
     const swapped = { ok: true, fail: false }[event];

@@ -24,15 +24,15 @@ export interface HistoryOperation {
   readonly returned: number | undefined;
 }
 
-interface BackupSnapshot {
+interface HistoryEvent {
   readonly at: number;
   readonly isReturn: boolean;
   readonly operation: number;
-  previous: BackupSnapshot | undefined;
-  next: BackupSnapshot | undefined;
+  previous: HistoryEvent | undefined;
+  next: HistoryEvent | undefined;
 }
 
-/** The register after an operation that met `value`; undefined when the operation cannot have met it. */
+/** The register's value after the operation runs on `value`; undefined if the operation is inconsistent with it. */
 function step(operation: RegisterOperation, value: RegisterValue): { readonly value: RegisterValue } | undefined {
   if (operation.kind === 'read') return operation.value === value ? { value } : undefined;
   if (operation.kind === 'write') return { value: operation.value };
@@ -46,31 +46,31 @@ export function isLinearizable(history: readonly HistoryOperation[]): boolean {
   // A read without a known outcome proves nothing.
   const operations = history.filter(({ operation, returned }) => returned !== undefined || operation.kind !== 'read');
   let open = operations.filter(({ returned }) => returned !== undefined).length;
-  const head = momentsOf(operations);
+  const head = eventsOf(operations);
   const taken = new Uint32Array(Math.ceil(operations.length / 32));
   const tried = new Set<string>();
-  const path: { readonly call: BackupSnapshot; readonly value: RegisterValue }[] = [];
+  const path: { readonly call: HistoryEvent; readonly value: RegisterValue }[] = [];
   const returnOf = returnsOf(head);
   let value: RegisterValue;
-  let moment = head.next;
+  let event = head.next;
   while (open > 0) {
-    if (!moment!.isReturn) {
-      const { operation } = moment!;
+    if (!event!.isReturn) {
+      const { operation } = event!;
       const after = step(operations[operation]!.operation, value);
       if (after !== undefined) {
         flip(taken, operation);
         const state = `${taken.join()}:${after.value}`;
         if (!tried.has(state)) {
           tried.add(state);
-          path.push({ call: moment!, value });
+          path.push({ call: event!, value });
           value = after.value;
-          if (take(moment!, returnOf.get(operation))) open--;
-          moment = head.next;
+          if (take(event!, returnOf.get(operation))) open--;
+          event = head.next;
           continue;
         }
         flip(taken, operation);
       }
-      moment = moment!.next;
+      event = event!.next;
     } else {
       // This operation must be taken before its return, but cannot be: an operation before it was taken too early.
       const last = path.pop();
@@ -78,58 +78,58 @@ export function isLinearizable(history: readonly HistoryOperation[]): boolean {
       value = last.value;
       flip(taken, last.call.operation);
       if (putBack(last.call, returnOf.get(last.call.operation))) open++;
-      moment = last.call.next;
+      event = last.call.next;
     }
   }
   return true;
 }
 
 /** Links all calls and returns in order of time, calls first. The first element of the list is an empty one. */
-function momentsOf(operations: readonly HistoryOperation[]): BackupSnapshot {
-  const moments: BackupSnapshot[] = [];
+function eventsOf(operations: readonly HistoryOperation[]): HistoryEvent {
+  const events: HistoryEvent[] = [];
   operations.forEach(({ called, returned }, operation) => {
     const blank = { operation, previous: undefined, next: undefined };
-    moments.push({ at: called, isReturn: false, ...blank });
-    if (returned !== undefined) moments.push({ at: returned, isReturn: true, ...blank });
+    events.push({ at: called, isReturn: false, ...blank });
+    if (returned !== undefined) events.push({ at: returned, isReturn: true, ...blank });
   });
-  moments.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn));
-  const head: BackupSnapshot = { at: 0, isReturn: false, operation: -1, previous: undefined, next: undefined };
+  events.sort((a, b) => a.at - b.at || Number(a.isReturn) - Number(b.isReturn));
+  const head: HistoryEvent = { at: 0, isReturn: false, operation: -1, previous: undefined, next: undefined };
   let last = head;
-  for (const moment of moments) {
-    last.next = moment;
-    moment.previous = last;
-    last = moment;
+  for (const event of events) {
+    last.next = event;
+    event.previous = last;
+    last = event;
   }
   return head;
 }
 
-function returnsOf(head: BackupSnapshot): Map<number, BackupSnapshot> {
-  const returns = new Map<number, BackupSnapshot>();
+function returnsOf(head: HistoryEvent): Map<number, HistoryEvent> {
+  const returns = new Map<number, HistoryEvent>();
   for (let at = head.next; at !== undefined; at = at.next) if (at.isReturn) returns.set(at.operation, at);
   return returns;
 }
 
-function take(call: BackupSnapshot, end: BackupSnapshot | undefined): boolean {
+function take(call: HistoryEvent, end: HistoryEvent | undefined): boolean {
   unlink(call);
   if (end === undefined) return false;
   unlink(end);
   return true;
 }
 
-function putBack(call: BackupSnapshot, end: BackupSnapshot | undefined): boolean {
+function putBack(call: HistoryEvent, end: HistoryEvent | undefined): boolean {
   if (end !== undefined) link(end);
   link(call);
   return end !== undefined;
 }
 
-function unlink({ previous, next }: BackupSnapshot): void {
+function unlink({ previous, next }: HistoryEvent): void {
   previous!.next = next;
   if (next !== undefined) next.previous = previous;
 }
 
-function link(moment: BackupSnapshot): void {
-  moment.previous!.next = moment;
-  if (moment.next !== undefined) moment.next.previous = moment;
+function link(event: HistoryEvent): void {
+  event.previous!.next = event;
+  if (event.next !== undefined) event.next.previous = event;
 }
 
 function flip(bits: Uint32Array, at: number): void {

@@ -1,6 +1,6 @@
-// Makes the faults of a run, and the changes that operators make meanwhile. Each seed draws which kinds of
-// faults it has, so that some runs have many of one kind. Every fault can be survived: all processes may stop,
-// but only one disk of the group is lost at a time, and the next one only when the group has replaced that one.
+// Injects a run's faults and operator actions. Each seed picks its own kinds of faults, so that some runs have many of
+// one kind. Every fault is survivable: all processes may stop, but only one disk is lost at a time, and the next only
+// after the group has replaced it.
 
 import type { MemberChange } from '../../src/lib/raft/config-change.js';
 import { isJoint, isVoter, membersOf } from '../../src/lib/raft/configuration.js';
@@ -104,13 +104,13 @@ export class Nemesis {
       if (this.#isStopped) return;
       const kind = random.pick(this.#kinds);
       this.#deps.trace.line(() => `${queue.now}ms trouble: ${kind}`);
-      this.#deps.trace.note(troubles.indexOf(kind));
+      this.#deps.trace.record(troubles.indexOf(kind));
       this.#make(kind);
       this.#later();
     });
   }
 
-  /** Ends all faults, and makes no more. */
+  /** Heals all faults, and injects no more. */
   stop(): void {
     this.#isStopped = true;
     const { network, queue } = this.#deps;
@@ -226,7 +226,7 @@ export class Nemesis {
       this.#cut(old.id, other.id, true);
     }
     this.#burst(old, random.between(20, 60));
-    // The next leader goes on, perhaps so far that it can no longer send all entries that the old one missed.
+    // The next leader continues, perhaps until it has compacted entries that the old one missed.
     const isolation = 200 + random.below(600);
     for (const share of [0.5, 0.7, 0.9]) {
       queue.after(isolation * share, () => {
@@ -237,7 +237,7 @@ export class Nemesis {
     queue.after(isolation, () => this.#deps.network.heal());
   }
 
-  /** Cuts a node off until it may need a snapshot. Messages that are already on their way to it are lost, too. */
+  /** Partitions a node until it may need a snapshot. Messages in flight to it are lost too. */
   #leaveBehind(node: SimNode): void {
     const { network, queue, random } = this.#deps;
     for (const other of this.#deps.nodes()) if (other !== node) network.cut(other.id, node.id);
@@ -251,7 +251,7 @@ export class Nemesis {
     queue.after(isolation, () => network.heal());
   }
 
-  /** Called when a snapshot is installed, and the log does not know it yet. */
+  /** Called when a snapshot is installed but not yet recorded in the log. */
   installed(node: SimNode): void {
     const { queue, random } = this.#deps;
     if (!this.#isStopped && random.chance(0.25)) queue.after(random.below(4), () => this.crash(node));
@@ -266,7 +266,7 @@ export class Nemesis {
     });
   }
 
-  /** Makes many proposals at once to a node, so that logs differ in many entries when the leader changes. */
+  /** Sends a node a burst of proposals, so that logs differ in many entries when the leader changes. */
   #burst(node: SimNode, count: number): void {
     const { random } = this.#deps;
     node.call((driver) => {
@@ -316,14 +316,14 @@ export class Nemesis {
       return;
     }
     const { voters, learners } = configuration;
-    const spare = this.#deps
+    const outsider = this.#deps
       .nodes()
       .filter(({ id, isWiped }) => !isWiped && !membersOf(configuration).includes(id))
       .map(({ id }) => id);
     const changes: MemberChange[] = [];
     const count = random.pick([1, 1, 2, 3]);
     for (let at = 0; at < count; at++) {
-      const id = random.pick([...voters, ...learners, ...spare]);
+      const id = random.pick([...voters, ...learners, ...outsider]);
       changes.push({ id, type: random.pick(['voter', 'voter', 'learner', 'remove'] as const) });
     }
     // A group of fewer than three voters stops when one process stops. There are such groups, but not often.
@@ -336,9 +336,9 @@ export class Nemesis {
     const { random } = this.#deps;
     const nodes = this.#deps.nodes();
     const members = membersOf(this.leader()!.driver!.status().group.configuration);
-    const spare = nodes.find((node) => !node.isWiped && !members.includes(node.id)) ?? this.#deps.addNode();
+    const outsider = nodes.find((node) => !node.isWiped && !members.includes(node.id)) ?? this.#deps.addNode();
     const changes: MemberChange[] = [{ id, type: 'remove' }];
-    if (random.chance(0.8)) changes.push({ id: spare.id, type: random.pick(['voter', 'learner'] as const) });
+    if (random.chance(0.8)) changes.push({ id: outsider.id, type: random.pick(['voter', 'learner'] as const) });
     this.#propose(changes);
   }
 
@@ -349,7 +349,7 @@ export class Nemesis {
     const { group } = leader.driver!.status();
     const { configuration } = group;
     const isLast = isVoter(configuration, node.id) && configuration.voters.length < 3;
-    if (isLast || isJoint(configuration) || this.#isChangeUnderWay(group)) return;
+    if (isLast || isJoint(configuration) || this.#isChangePending(group)) return;
     if (this.#deps.nodes().some(({ id, isWiped }) => isWiped && membersOf(configuration).includes(id))) return;
     this.wipes++;
     this.#deps.trace.line(() => `wiped ${node.id} of ${JSON.stringify(leader.driver!.status().group)}`);
@@ -370,8 +370,10 @@ export class Nemesis {
     queue.after(random.below(300), replace);
   }
 
-  /** Whether some log has a change of members that its disk does not know to be committed, or that the leader has not applied. */
-  #isChangeUnderWay({ configuration, index }: GroupState): boolean {
+  /**
+   * Whether any log has a configuration change that is not durably known as committed, or not applied by the leader.
+   */
+  #isChangePending({ configuration, index }: GroupState): boolean {
     const members = membersOf(configuration).map((id) => this.#node(id)!);
     return members.some(({ isWiped, written, durable, machine }) => {
       if (isWiped) return false;

@@ -6,9 +6,9 @@ import { simulate } from './simulation.js';
 
 /** The compiled product, which the tests of worker threads load, too. */
 const compiled = fileURLToPath(new URL('../../dist', import.meta.url));
-/** The rarest bug needs about a hundred seeds, most need ten. */
+/** The rarest bug needs about a hundred seeds; most need ten. */
 const seedsMax = 1000;
-const patience = 600_000;
+const timeoutMilliseconds = 600_000;
 
 describe('a planted bug is found', () => {
   it.each(plantedBugs)(
@@ -21,7 +21,7 @@ describe('a planted bug is found', () => {
       }
       expect(found).toBeDefined();
     },
-    patience,
+    timeoutMilliseconds,
   );
 
   it('only when there is one', async () => {

@@ -1,5 +1,5 @@
-// Small, plausible bugs. The simulator must find each of them, or it would not find unknown ones either.
-// A bug is a change of the compiled code (see implementation.ts), or a mistake that operators make.
+// Small, plausible bugs. The simulator must find each of them, or it would not find unknown ones either. A bug is a
+// mutation of the compiled code (see implementation.ts), or an operator's mistake.
 
 import type { Mutation } from './implementation.js';
 
@@ -79,10 +79,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     'applied(index) {\n        index = Number.POSITIVE_INFINITY;',
   ),
   bug(
-    'the answer to an old question is taken for that to the new one',
+    'a stale ReadIndex response is accepted',
     'reads.js',
-    'question?.context !== context',
-    'question === undefined',
+    'request?.context !== context',
+    'request === undefined',
     72,
   ),
   bug('no entry opens a term', 'leader.js', "appendOwn(state, leader, 'noop', 0, new Uint8Array(0));", ''),
@@ -135,7 +135,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     178,
   ),
   bug(
-    'the log is told of a snapshot that is not installed',
+    'the log records a snapshot that is not installed',
     'raft-driver.js',
     'this.#deps.stateMachine.install(fetched, batch.snapshot, (error) => {',
     '((_fetched, _snapshot, done) => done())(fetched, batch.snapshot, (error) => {',

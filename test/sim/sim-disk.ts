@@ -1,5 +1,5 @@
-// A node's disk for the log, which outlives the node's processes. What is written becomes durable after a while, in
-// order. When the process or the machine stops, some of the writes under way survive: the first ones, each as a whole.
+// A node's simulated log disk, which outlives its processes. Writes become durable in order, after a delay. On a crash,
+// a prefix of the writes in flight survives, each of them whole.
 
 import { CairnError } from '../../src/base/errors.js';
 import type { RaftStorage } from '../../src/lib/raft/driver-deps.js';
@@ -57,7 +57,7 @@ export class LogImage implements StoredLog {
 }
 
 export interface DiskTimes {
-  /** Milliseconds of one sync at least and at most. */
+  /** The range of a sync's duration, in milliseconds. */
   readonly syncMin: number;
   readonly syncMax: number;
 }
@@ -68,7 +68,7 @@ interface Pending {
 }
 
 export class SimDisk {
-  /** What the next process would find if none of the writes under way survived. */
+  /** What the next process would find if no write in flight survived. */
   durable: LogImage;
   /** What has been written, whether it is durable or not. */
   written: LogImage;

@@ -1,5 +1,5 @@
-// One node: a disk and an applied state that stay, and processes that come and go. Each process is the real driver
-// on them. What a stopped process was about to do never happens; what a paused one was about to do happens later.
+// A simulated node: a persistent disk and applied state, and a series of processes that run the real driver on them. A
+// stopped process's pending work never runs; a paused one's runs later.
 
 import type { CairnError } from '../../src/base/errors.js';
 import type { RaftDriverDeps, RaftStorage } from '../../src/lib/raft/driver-deps.js';
@@ -51,14 +51,14 @@ export class SimNode {
   driver: Driver | undefined;
   isWiped = false;
   pausedUntil = 0;
-  /** Whether the process has yet to act on what it was told. */
+  /** Whether the process has input that it has not acted on yet. */
   isLagging = false;
   tickInterval = tickMilliseconds;
   readonly #world: NodeWorld;
   readonly #random: SeededRandom;
   #process = 0;
   #ticks = 0;
-  /** The ticks at which the writes under way began. */
+  /** The ticks at which the writes in flight began. */
   readonly #writes: number[] = [];
 
   constructor(

@@ -87,7 +87,7 @@ class Simulation {
     this.#clients = new Clients(queue, random, nodes, random.between(2, 6), random.pick([5, 20, 60, 200]));
   }
 
-  /** `voters`: how many nodes found the group, this one among them; 0 for a node that may join it later. */
+  /** `voters` is the number of initial members, including this node; 0 for a node that may join later. */
   #addNode(voters: number): SimNode {
     const implementation = this.#options.implementation ?? realImplementation;
     const id = this.#nodes.size + 1;
@@ -119,7 +119,7 @@ class Simulation {
   #deliver(message: Message): void {
     const node = this.#nodes.get(message.to);
     if (node === undefined) return;
-    this.#trace.note(this.#queue.now, message.from, message.to, message.type.length, message.term);
+    this.#trace.record(this.#queue.now, message.from, message.to, message.type.length, message.term);
     this.#trace.line(() => `${this.#queue.now}ms ${describe(message)}`);
     node.receive(message);
   }
@@ -141,7 +141,7 @@ class Simulation {
     const { driver } = node;
     if (driver === undefined) return;
     const status = driver.status();
-    this.#trace.note(this.#queue.now, node.id, status.term, status.commit, status.applied, status.lastIndex);
+    this.#trace.record(this.#queue.now, node.id, status.term, status.commit, status.applied, status.lastIndex);
     this.#checks.status(node, status);
   }
 
@@ -198,7 +198,7 @@ class Simulation {
     throw new Violation('progress', `nothing committed after ${from} is applied everywhere\n${states.join('\n')}`);
   }
 
-  /** Restarts the leader while no client writes. The next leader must become able to answer a read without their help. */
+  /** Restarts the leader while no client writes. The next leader must be able to serve a read without any write. */
   #mustReadInQuiet(): void {
     const old = this.#nemesis.leader()!;
     old.crash();
@@ -211,15 +211,15 @@ class Simulation {
       if (retry && leader !== undefined) {
         retry = false;
         leader.call((driver) =>
-          driver.read((answer) => {
-            outcome = answer;
+          driver.read((result) => {
+            outcome = result;
             retry = true;
           }),
         );
       }
       this.#queue.step();
     }
-    if (outcome !== 'ready') throw new Violation('progress', 'a read in a quiet group is not answered');
+    if (outcome !== 'ready') throw new Violation('progress', 'a read in an idle group does not complete');
     this.#mustAgree();
   }
 

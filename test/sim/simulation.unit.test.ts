@@ -9,7 +9,7 @@ describe('simulated groups', () => {
   const totals: Record<string, number> = {};
 
   itRandom(
-    'keep their promises',
+    'keep their invariants',
     groups,
     ({ seed }) => {
       const { failure, counts } = simulate({ seed, nodes, steps });
@@ -23,14 +23,14 @@ describe('simulated groups', () => {
 });
 
 describe('a simulated group', () => {
-  it('lives the same life twice', () => {
+  it('is deterministic for a seed', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const [once, again] = [simulate({ seed, nodes, steps }), simulate({ seed, nodes, steps })];
       expect(again).toEqual(once);
     }
   });
 
-  it('lives another life with another seed', () => {
+  it('differs with another seed', () => {
     const hashes = Array.from({ length: 20 }, (_, seed) => simulate({ seed, nodes, steps: 500 }).hash);
     expect(new Set(hashes).size).toBe(hashes.length);
   });

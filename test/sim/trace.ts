@@ -12,7 +12,7 @@ export class Trace {
     this.#linesMax = linesMax;
   }
 
-  note(...numbers: number[]): void {
+  record(...numbers: number[]): void {
     for (const number of numbers) this.#hash = Math.imul(this.#hash ^ (number | 0), 0x01000193) ^ (this.#hash >>> 15);
   }
 
@@ -34,7 +34,7 @@ export class Trace {
 
 const fingerprints = new WeakMap<Entry, number>();
 
-/** A hash of what an entry says, without its index and term. */
+/** A hash of an entry's content, without its index and term. */
 export function fingerprint(entry: Entry): number {
   let hash = fingerprints.get(entry);
   if (hash === undefined) {

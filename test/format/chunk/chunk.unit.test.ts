@@ -17,11 +17,11 @@ describe('a chunk', () => {
     'c_abc123',
     'x_ea8f163db38682925e4491c5e58d4bb3506ef8c14eb78a86e908c5624a67200f',
     `c_${'g'.repeat(64)}`,
-  ])('is not named %j', (text) =>
+  ])('rejects the id %j', (text) =>
     expect(() => parseChunkId(text)).toThrow(expect.objectContaining({ code: 'invalid_argument' })),
   );
 
-  it('has a checksum beside it', () => {
+  it('has a SHA-256 checksum', () => {
     expect(formatChecksum({ sha256: new Uint8Array(32).fill(0xab) })).toBe(`sha256:${'ab'.repeat(32)}`);
   });
 });

@@ -10,7 +10,7 @@ export const hashes: readonly { name: string; create: (table: GearTable) => Gear
   { name: 'plain JavaScript', create: (table) => new PlainGearHash(table) },
 ];
 
-/** Lengths of the chunks of a stream that comes in these pieces. */
+/** Returns the chunk lengths of a stream that arrives in these pieces. */
 export function cut(pieces: Iterable<Uint8Array>, sizes: FastCdcSizes, hash: GearHash): number[] {
   const cutter = new StreamCutter(new FastCdcCutter(sizes, hash));
   const lengths: number[] = [];

@@ -1,4 +1,4 @@
-// FastCDC against the algorithm as it is written down, and its two hashes against each other.
+// Checks FastCDC against a direct implementation of the paper, and its two hash implementations against each other.
 
 import { describe, expect, it } from 'vitest';
 import { type FastCdcSizes, fastCdcSizes } from '../../../src/format/chunk/fastcdc.js';
@@ -9,11 +9,11 @@ import { itRandom } from '../../support/it-random.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 import { cut, hashes } from './fastcdc-lengths.js';
 
-/** The algorithm over a whole input, as the paper writes it, with numbers of 64 bits. */
+/** The paper's algorithm over a whole input, with 64-bit arithmetic. */
 function cutByTheBook(bytes: Uint8Array, { min, average, max }: FastCdcSizes): number[] {
   const gear = Array.from(standardGear.high, (high, i) => (BigInt(high) << 32n) | BigInt(standardGear.low[i]!));
   const word = (1n << 64n) - 1n;
-  // 1 KiB: 12 bits before the average, 8 behind it.
+  // For 1 KiB: 12 mask bits before the average size, 8 after it.
   const [strict, lax] = [0x0000d90103530000n, 0x0000001800035300n];
   const lengths: number[] = [];
   for (let start = 0; start < bytes.length; start += lengths.at(-1)!) {
@@ -32,10 +32,10 @@ function cutByTheBook(bytes: Uint8Array, { min, average, max }: FastCdcSizes): n
 }
 
 describe('FastCDC', () => {
-  itRandom('cuts the same chunks however the input is split, by either hash, as the paper says', 20, (random) => {
+  itRandom('matches the paper with either hash, however the input is split', 20, (random) => {
     const sizes = fastCdcSizes(1024);
     const bytes = random.bytes(random.below(40_000));
-    // Runs of equal bytes have no border within them, and make chunks of the largest size.
+    // Runs of equal bytes contain no boundary, and so give chunks of the maximum size.
     if (random.chance(0.3)) bytes.fill(7, random.below(bytes.length), bytes.length);
     const want = cutByTheBook(bytes, sizes);
     for (const { create } of hashes) {
@@ -45,7 +45,7 @@ describe('FastCDC', () => {
     }
   });
 
-  it('ends the same where the last byte would be a border', () => {
+  it('matches when the last byte would be a boundary', () => {
     const random = seededRandom(1);
     const sizes = fastCdcSizes(1024);
     const bytes = random.bytes(30_000);
@@ -66,7 +66,7 @@ describe('FastCDC', () => {
     }
   });
 
-  it('begins anew at a border: the rest of a stream is cut as within it', () => {
+  it('gives the same chunks when restarted at a boundary', () => {
     const random = seededRandom(1);
     const sizes = fastCdcSizes(1024);
     const bytes = random.bytes(50_000);
@@ -75,7 +75,7 @@ describe('FastCDC', () => {
     expect(rest).toEqual(all.slice(2));
   });
 
-  it('keeps to its smallest and largest size', () => {
+  it('respects the minimum and maximum size', () => {
     const random = seededRandom(1);
     const sizes = fastCdcSizes(4096);
     const lengths = cut([random.bytes(1 << 20)], sizes, new WasmGearHash(standardGear));
@@ -86,7 +86,7 @@ describe('FastCDC', () => {
     expect(cut([new Uint8Array(100_000)], sizes, new WasmGearHash(standardGear))[0]).toBe(sizes.max);
   });
 
-  it.each([0, 512, 1000, 3 << 10, 2 << 20, Number.NaN])('takes no average of %d', (average) => {
+  it.each([0, 512, 1000, 3 << 10, 2 << 20, Number.NaN])('rejects an average of %d', (average) => {
     expect(() => fastCdcSizes(average)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
 });

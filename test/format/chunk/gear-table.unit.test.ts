@@ -11,14 +11,14 @@ describe('the gear table', () => {
     }
   });
 
-  it('takes a seed into every number', () => {
+  it('mixes a seed into every value', () => {
     const seed = 0x0123_4567_89ab_cdefn;
     const [plain, seeded] = [gearTable(), gearTable(seed)];
     expect(seeded.high[7]).toBe((plain.high[7]! ^ 0x0123_4567) >>> 0);
     expect(seeded.low[7]).toBe((plain.low[7]! ^ 0x89ab_cdef) >>> 0);
   });
 
-  it('has masks of so many bits, none of them the highest', () => {
+  it('has masks with the right bit counts, and never the top bit', () => {
     for (let bits = 5; bits <= 25; bits++) {
       const { high, low } = maskOfBits(bits);
       const ones = [...(high.toString(2) + low.toString(2))].filter((digit) => digit === '1').length;

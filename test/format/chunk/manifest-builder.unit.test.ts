@@ -1,4 +1,4 @@
-// Manifests built and read again, against the list of chunks they were built from.
+// Builds manifests, reads them back, and compares them with the original chunk lists.
 
 import { describe, expect, it } from 'vitest';
 import { type BlobHash, hashHex, toDigest } from '../../../src/base/digest.js';
@@ -27,7 +27,7 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-/** Chunks as text: comparing thousands of arrays one by one takes minutes. */
+/** Compares chunks as text, since comparing thousands of arrays takes minutes. */
 function lines(chunks: readonly PlacedChunk[]): string[] {
   return chunks.map(
     (chunk) => `${chunk.index} ${chunk.offset} ${formatChunkId(chunk.digest)} ${formatChecksum(chunk)}`,
@@ -71,7 +71,7 @@ describe('a manifest', () => {
     },
   );
 
-  it('of one leaf is that leaf, and of more a branch over full leaves and a last one', async () => {
+  it('is a single leaf if small, and otherwise a branch over full leaves and a last one', async () => {
     const random = seededRandom(1);
     const chunks = Array.from({ length: rows + 2 }, () => randomChunk(random));
     const leaf = (from: number, to: number) => {
@@ -88,8 +88,8 @@ describe('a manifest', () => {
     }
   });
 
-  it('of several levels has no node with too many rows, whatever the count', async () => {
-    // Chunks of one digest, so that half a million of them are a few nodes.
+  it('with several levels never exceeds the row limit', async () => {
+    // Identical chunks, so that half a million of them need only a few nodes.
     const store = new MemoryStore();
     const chunk = randomChunk(seededRandom(1));
     const builder = new ManifestBuilder(store);
@@ -99,7 +99,7 @@ describe('a manifest', () => {
     expect(last).toEqual([{ ...chunk, index: rows * rows + rows, offset: (rows * rows + rows) * chunk.digest.size }]);
   });
 
-  it('is the same when it is put aside at any time', async () => {
+  it('is the same after a save and restore at any point', async () => {
     const random = seededRandom(1);
     const store = new MemoryStore();
     const chunks = Array.from({ length: 3 * rows + 17 }, () => randomChunk(random));
@@ -133,7 +133,7 @@ describe('a manifest', () => {
     expect(opened).toBe(2);
   });
 
-  it('is corrupt when a node is gone, or another than its parent says', async () => {
+  it('is corrupt if a node is missing or does not match its parent', async () => {
     const random = seededRandom(1);
     const store = new MemoryStore();
     const manifest = await build(

@@ -19,8 +19,8 @@ function changed(bytes: Uint8Array, at: number, value: number): Uint8Array {
   return copy;
 }
 
-describe('a node of a manifest', () => {
-  it('has the bytes that docs/FORMATS.md says', () => {
+describe('a manifest node', () => {
+  it('has the documented encoding', () => {
     const hello = new TextEncoder().encode('hello');
     const sha256 = new Uint8Array(createHash('sha256').update(hello).digest());
     expect(Buffer.from(encodeLeaf([{ digest: digestBlob(hello), sha256 }])).toString('hex')).toBe(
@@ -58,7 +58,7 @@ describe('a node of a manifest', () => {
     ['a child that holds too much', encodeBranch(1, [part(513)])],
     ['a child that holds nothing', encodeBranch(1, [part(512), part(0)])],
     ['a byte too many', Buffer.concat([leaf, Buffer.of(0)])],
-  ])('is not taken with %s', (_, bytes) => {
+  ])('is rejected with %s', (_, bytes) => {
     expect(() => decodeManifestNode(bytes)).toThrow(expect.objectContaining({ code: 'corrupt' }));
   });
 });

@@ -10,7 +10,7 @@ import { seededRandom } from '../../support/random.js';
 const rows = limits.manifestRowsCountMax;
 
 it.each([0, 1, rows, rows + 1, 2 * rows, rows * rows + 1])(
-  'has the nodes that a builder stores, of %d chunks',
+  'builds the same nodes as ManifestBuilder for %d chunks',
   async (count) => {
     const random = seededRandom(count);
     const [hash, sha256] = [hashBytes(random.bytes(8)), random.bytes(32)];

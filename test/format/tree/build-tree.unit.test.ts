@@ -32,20 +32,20 @@ function newNodes(before: NodeShelf, after: NodeShelf): Uint8Array[] {
 }
 
 describe('buildTree', () => {
-  it('makes the empty blob of nothing', async () => {
+  it('builds the empty blob from no entries', async () => {
     const shelf = new NodeShelf();
     expect(await shelf.build([])).toEqual({ digest: emptyDigest, itemCount: 0, fileBytes: 0 });
     expect(shelf.stored).toEqual([emptyDigest]);
   });
 
-  it('makes one leaf of little', async () => {
+  it('builds one leaf from a few entries', async () => {
     const shelf = new NodeShelf();
     const root = await shelf.build([file('a', 'x'), file('b', 'yy'), emptyDirectory('c')]);
     expect(root).toEqual({ digest: shelf.stored[0], itemCount: 3, fileBytes: 3 });
     expect(shelf.stored.length).toBe(1);
   });
 
-  it('takes entries that come asynchronously, and waits for the store', async () => {
+  it('accepts async entries, and awaits the store', async () => {
     const items = projectItems(500);
     async function* later() {
       yield* items;
@@ -61,7 +61,7 @@ describe('buildTree', () => {
     for (let i = 0; i < events.length; i += 2) expect(events[i + 1]).toBe(events[i]!.replace('begin', 'end'));
   });
 
-  it('hands out every node after its children, none larger than a node may be, the root last', async () => {
+  it('emits nodes after their children and within the size limit, the root last', async () => {
     const shelf = new NodeShelf();
     const root = await shelf.build(projectItems(5000));
     const seen = new Set<string>();
@@ -77,7 +77,7 @@ describe('buildTree', () => {
   });
 
   it.each([
-    { what: 'an entry that no tree may hold', items: [file('a'), file('../b')] },
+    { what: 'an invalid entry', items: [file('a'), file('../b')] },
     { what: 'a link that leads out', items: [link('a', '..')] },
     { what: 'entries out of order', items: [file('b'), file('a')] },
     { what: 'a path twice', items: [file('a'), file('a')] },
@@ -86,12 +86,12 @@ describe('buildTree', () => {
     await expect(new NodeShelf().build(items)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
-  it('refuses more bytes than can be counted', async () => {
+  it('refuses a total size that overflows', async () => {
     const huge = (path: string): TreeItem => ({ ...file(path), digest: toDigest(emptyDigest.hash, 2 ** 53 - 1) });
     await expect(new NodeShelf().build([huge('a'), huge('b')])).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
-  it('passes on what the store fails with', async () => {
+  it('propagates errors of the store', async () => {
     const failure = new Error('no');
     await expect(buildTree(projectItems(100), () => Promise.reject(failure))).rejects.toBe(failure);
   });
@@ -106,7 +106,7 @@ describe('buildTree', () => {
     expect(await read(shelf, root)).toEqual(items);
   });
 
-  it('ends branches of two parts or more where every path is made to begin a node', async () => {
+  it('gives branches at least two children even if every path is crafted to start a node', async () => {
     const items: TreeItem[] = [];
     for (let i = 0; items.length < 300; i++) {
       const hash = hashBytes(new TextEncoder().encode(`n${i}`));
@@ -114,7 +114,7 @@ describe('buildTree', () => {
     }
     const shelf = new NodeShelf();
     const root = await shelf.build(sorted(items));
-    // 300 leaves of one entry, 150 branches over them, and what is above.
+    // 300 leaves of one entry, 150 branches over them, and the levels above.
     expect(shelf.stored.length).toBeGreaterThan(450);
     expect(shelf.stored.length).toBeLessThan(470);
     expect(await read(shelf, root)).toEqual(sorted(items));
@@ -135,7 +135,7 @@ describe('buildTree', () => {
     const root = await shelf.build(items);
     const back = await read(shelf, root);
     expect(back.length).toBe(items.length);
-    // One by one: a difference in the whole would take the test's printer minutes.
+    // Compare one by one: printing a diff of the whole list would take minutes.
     for (const [i, item] of items.entries()) if (!same(item, back[i]!)) expect(back[i]).toEqual(item);
   });
 });
@@ -145,12 +145,12 @@ function same(a: TreeItem, b: TreeItem): boolean {
 }
 
 describe('a tree that changes', () => {
-  itRandom('does not remember how it came to be', 1, async (random) => {
+  itRandom('is independent of its history', 1, async (random) => {
     const items = new Map(randomItems(random, 1500).map((item) => [item.path, item]));
     const shelf = new NodeShelf();
     let root = await shelf.build(sorted(items.values()));
     const first = root;
-    // Whatever was there before, the root is that of the entries; and only nodes around a change are new.
+    // The root depends only on the entries, and only nodes near a change are new.
     const undo: [string, TreeItem][] = [];
     for (let step = 0; step < 10; step++) {
       const path = random.pick([...items.keys()]);
@@ -166,7 +166,7 @@ describe('a tree that changes', () => {
     expect(await new NodeShelf().build(sorted(items.values()))).toEqual(first);
   });
 
-  itRandom('keeps its borders when a file changes', 1, async (random) => {
+  itRandom('keeps its node boundaries when a file changes', 1, async (random) => {
     const items = randomItems(random, 3000);
     const before = new NodeShelf();
     await before.build(items);
@@ -195,7 +195,7 @@ describe('a tree that changes', () => {
       costs.push({ nodes: nodes.length, bytes: sum(nodes.map((bytes) => bytes.length)) });
     }
     for (const { nodes } of costs) expect(nodes).toBeLessThanOrEqual(4);
-    // An unlucky file has large nodes all the way up; not so many of them have.
+    // An unlucky file has large nodes all the way up, but few files are unlucky.
     expect(costs.map(({ bytes }) => bytes).sort((a, b) => a - b)[costs.length >> 1]).toBeLessThan(40_000);
     for (const { bytes } of costs) expect(bytes).toBeLessThan(100_000);
   });

@@ -4,12 +4,12 @@ import { WireReader, WireWriter } from '../../../src/format/tree/canonical-wire.
 const bytesTag = 0x0a;
 const numberTag = 0x10;
 
-describe('what WireWriter writes, WireReader reads', () => {
-  it('of any length, also where the buffer has to grow', () => {
+describe('WireWriter and WireReader round-trip', () => {
+  it('bytes of any length, also when the buffer grows', () => {
     for (const length of [0, 1, 127, 128, 16_383, 16_384, ...Array.from({ length: 40 }, (_, i) => 8192 - 30 + i)]) {
       const writer = new WireWriter();
       const value = Uint8Array.from({ length }, (_, i) => i);
-      // A message in a message, to move what was moved before.
+      // Nest messages, so that shifted content is shifted again.
       writer.message(bytesTag, () => writer.bytes(bytesTag, value));
       const message = writer.take();
       const inner = new WireReader(message).message(bytesTag)!;
@@ -26,18 +26,15 @@ describe('what WireWriter writes, WireReader reads', () => {
     reader.finish();
   });
 
-  it.each([0, 1, -1, 64, -64, -65, 2 ** 51, -(2 ** 52)])(
-    'the optional number %d, behind a tag of two bytes',
-    (value) => {
-      const writer = new WireWriter();
-      writer.signed(100 << 3, value);
-      const reader = new WireReader(writer.take());
-      expect(reader.signed(99 << 3)).toBeUndefined();
-      expect(reader.signed(100 << 3)).toBe(value);
-      expect(reader.signed(100 << 3)).toBeUndefined();
-      reader.finish();
-    },
-  );
+  it.each([0, 1, -1, 64, -64, -65, 2 ** 51, -(2 ** 52)])('the optional number %d, with a two-byte tag', (value) => {
+    const writer = new WireWriter();
+    writer.signed(100 << 3, value);
+    const reader = new WireReader(writer.take());
+    expect(reader.signed(99 << 3)).toBeUndefined();
+    expect(reader.signed(100 << 3)).toBe(value);
+    expect(reader.signed(100 << 3)).toBeUndefined();
+    reader.finish();
+  });
 
   it('nothing for zero', () => {
     const writer = new WireWriter();
@@ -51,7 +48,7 @@ describe('WireReader', () => {
   it.each([
     { what: 'a number of 2⁵³', hex: '108080808080808010' },
     { what: 'a number of ten bytes', hex: '10ffffffffffffffffff01' },
-    { what: 'a number without an end', hex: '1080' },
+    { what: 'an unterminated number', hex: '1080' },
     { what: 'no number', hex: '10' },
     { what: 'a zero', hex: '1000' },
     { what: 'a zero in two bytes', hex: '108000' },

@@ -32,13 +32,13 @@ function bruteForce(before: readonly TreeItem[], after: readonly TreeItem[], fro
     .filter(({ before, after }) => textOf(before, after) !== textOf(after, before));
 }
 
-/** An entry in a word, with its time where the other one has a time, too. */
+/** Summarizes an entry, including its time if the other entry has one too. */
 function textOf(item: TreeItem | undefined, other: TreeItem | undefined): string {
   const hasTime = other?.kind === 'file' && other.modifiedAt !== undefined;
   return JSON.stringify(item?.kind === 'file' && !hasTime ? { ...item, modifiedAt: undefined } : item) ?? '';
 }
 
-/** The tree with some entries gone, some changed, some new; still a tree. */
+/** Returns a valid tree with some entries removed, changed or added. */
 function changed(random: SeededRandom, items: readonly TreeItem[], changes: number): TreeItem[] {
   const next = new Map(items.map((item) => [item.path, item]));
   for (let i = 0; i < changes && next.size > 0; i++) {
@@ -60,7 +60,7 @@ function changed(random: SeededRandom, items: readonly TreeItem[], changes: numb
 }
 
 describe('diffTrees', () => {
-  it('tells what came, went and changed', async () => {
+  it('reports added, removed and changed entries', async () => {
     const before = [
       file('a'),
       file('b'),
@@ -97,14 +97,14 @@ describe('diffTrees', () => {
     expect(await diff([b], [b])).toEqual([]);
   });
 
-  it('counts times where both trees have them', async () => {
+  it('compares times only if both trees have them', async () => {
     const [plain, early, late] = [file('a'), { ...file('a'), modifiedAt: 1 }, { ...file('a'), modifiedAt: 2 }];
     expect(await diff([early], [late])).toEqual([{ before: early, after: late }]);
     expect(await diff([plain], [late])).toEqual([]);
     expect(await diff([early], [plain])).toEqual([]);
   });
 
-  it('takes the empty tree on either side', async () => {
+  it('accepts the empty tree on either side', async () => {
     expect(await diff([], [file('a')])).toEqual([{ before: undefined, after: file('a') }]);
     expect(await diff([file('a')], [])).toEqual([{ before: file('a'), after: undefined }]);
     expect(await diff([], [])).toEqual([]);
@@ -142,7 +142,7 @@ describe('diffTrees', () => {
     expect(shelf.reads.length).toBeLessThan(12);
   });
 
-  it('finds a whole tree inside one that is higher', async () => {
+  it('skips a tree that is a subtree of a taller one', async () => {
     const shelf = new NodeShelf();
     const whole = branch(shelf.keepPart(leaf(file('a'), file('b'))), shelf.keepPart(leaf(file('c'))));
     const before = shelf.keep(whole);
@@ -155,13 +155,13 @@ describe('diffTrees', () => {
     }
   });
 
-  it('refuses trees that are not well formed, and says when one is not there', async () => {
+  it('refuses malformed and missing trees', async () => {
     const shelf = new NodeShelf();
     const old = await shelf.build([file('a')]);
-    const lying = shelf.keep(
+    const forged = shelf.keep(
       branch(shelf.keepPart(leaf(file('b'))), shelf.keepPart(leaf(file('d')), { firstPath: 'c' })),
     );
-    await expect(all(diffTrees(shelf.source, old.digest.hash, lying.hash))).rejects.toMatchObject({
+    await expect(all(diffTrees(shelf.source, old.digest.hash, forged.hash))).rejects.toMatchObject({
       code: 'invalid_argument',
     });
     const { hash } = shelf.keep(leaf(file('x')));

@@ -11,7 +11,7 @@ async function readerOf(items: readonly TreeItem[]): Promise<{ reader: TreeReade
   return { reader: await TreeReader.open(shelf.source, digest.hash), shelf };
 }
 
-describe('findPlace', () => {
+describe('resolvePath', () => {
   const items = [
     file('a/b/file'),
     file('a/file'),
@@ -60,7 +60,7 @@ describe('findPlace', () => {
     else expect(place).toMatchObject(want);
   });
 
-  it.each(['self', 'ping'])('gives up on the circle %s', async (path) => {
+  it.each(['self', 'ping'])('gives up on the link loop %s', async (path) => {
     const { reader } = await readerOf(items);
     await expect(findPlace(reader, [path])).rejects.toMatchObject({ code: 'not_found' });
   });
@@ -73,7 +73,7 @@ describe('findPlace', () => {
     await expect(findPlace(reader, ['l0'])).rejects.toMatchObject({ code: 'not_found' });
   });
 
-  it('reads one way down for a file', async () => {
+  it('reads a single root-to-leaf path for a file', async () => {
     const items = projectItems(20_000);
     const { path } = items[12_345]!;
     const reads = async (ask: (reader: TreeReader) => Promise<unknown>) => {

@@ -18,11 +18,11 @@ describe('nodesOf', () => {
     expect((await TreeReader.open(nodesOf(store), emptyDigest.hash)).itemCount).toBe(0);
   });
 
-  it('has nothing for what the store does not have', async () => {
+  it('returns undefined for a missing blob', async () => {
     expect(await nodesOf(new MemoryStore())(digestBlob(Uint8Array.of(1)).hash)).toBeUndefined();
   });
 
-  it('refuses large blobs unread', async () => {
+  it('refuses a large blob without reading it', async () => {
     const store = new MemoryStore();
     const { digest } = await store.write(new Uint8Array(limits.treeNodeBytesMax + 1));
     await expect(nodesOf(store)(digest.hash)).rejects.toMatchObject({ code: 'invalid_argument' });

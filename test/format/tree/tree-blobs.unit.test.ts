@@ -7,9 +7,9 @@ import { all, branch, emptyDirectory, file, leaf, link, NodeShelf, projectItems 
 
 async function hexes(shelf: NodeShelf, root: Parameters<typeof treeBlobs>[1]) {
   const batches = await all(treeBlobs(shelf.source, root));
-  const gather = (part: 'nodes' | 'missingNodes' | 'files') =>
+  const collect = (part: 'nodes' | 'missingNodes' | 'files') =>
     batches.flatMap((batch) => batch[part]).map(({ hash }) => hashHex(hash));
-  return { batches, nodes: gather('nodes'), missing: gather('missingNodes'), files: gather('files') };
+  return { batches, nodes: collect('nodes'), missing: collect('missingNodes'), files: collect('files') };
 }
 
 function filesOf(items: readonly TreeItem[]): string[] {
@@ -17,7 +17,7 @@ function filesOf(items: readonly TreeItem[]): string[] {
 }
 
 describe('treeBlobs', () => {
-  it('names every node and every file, in batches', async () => {
+  it('lists every node and file, in batches', async () => {
     const items = projectItems(10_000);
     const shelf = new NodeShelf();
     const { digest } = await shelf.build(items);
@@ -32,7 +32,7 @@ describe('treeBlobs', () => {
     }
   });
 
-  it('names equal files once, and nothing for links and directories', async () => {
+  it('lists equal files once, and nothing for links and directories', async () => {
     const shelf = new NodeShelf();
     const { digest } = await shelf.build([
       file('a', 1),
@@ -46,16 +46,16 @@ describe('treeBlobs', () => {
     expect(files).toEqual(filesOf([file('a', 1), file('e', 2)]));
   });
 
-  it('names a hash under each size it is claimed to have', async () => {
+  it('lists a hash once for each size claimed for it', async () => {
     const shelf = new NodeShelf();
     const honest = file('a', 1);
-    const lie = { ...file('b', 1), digest: toDigest(honest.digest.hash, honest.digest.size + 1) };
-    const { digest } = await shelf.build([honest, lie]);
+    const forged = { ...file('b', 1), digest: toDigest(honest.digest.hash, honest.digest.size + 1) };
+    const { digest } = await shelf.build([honest, forged]);
     const [batch] = await all(treeBlobs(shelf.source, digest.hash));
     expect(batch!.files.map(({ size }) => size)).toEqual([honest.digest.size, honest.digest.size + 1]);
   });
 
-  it('goes on past nodes that are missing', async () => {
+  it('continues past missing nodes', async () => {
     const items = projectItems(2000);
     const shelf = new NodeShelf();
     const { digest } = await shelf.build(items);
@@ -78,7 +78,7 @@ describe('treeBlobs', () => {
     ]);
   });
 
-  it('refuses what is not well formed, and a root that is not there', async () => {
+  it('refuses a malformed tree and a missing root', async () => {
     const shelf = new NodeShelf();
     const root = shelf.keep(branch(shelf.keepPart(leaf(file('a'))), shelf.keepPart(leaf(file('a/b')))));
     await expect(all(treeBlobs(shelf.source, root.hash))).rejects.toMatchObject({ code: 'invalid_argument' });

@@ -69,7 +69,7 @@ describe('checkPath', () => {
     expect(message).toMatch(says);
   });
 
-  it('gives each rule words of its own', () => {
+  it('has a distinct message for each rule', () => {
     const words = ['', '/', '..', '.', 'a//b', 'a/', '\0', '\ud800', 'b'.repeat(256), `${'a/'.repeat(2048)}a`].map(
       (path) => refusal(() => checkPath(path)).message!.replaceAll(/"[^"]*"…?/g, 'P'),
     );
@@ -114,14 +114,14 @@ describe('checkItem', () => {
     expect(message).toMatch(says);
   });
 
-  it('holds files and empty directories to the rules of paths', () => {
+  it('validates the paths of files and empty directories', () => {
     expect(refusal(() => checkItem(file('a/../b'))).code).toBe('invalid_argument');
     expect(refusal(() => checkItem(emptyDirectory('..'))).code).toBe('invalid_argument');
     expect(refusal(() => checkItem(emptyDirectory('a')))).toEqual({});
   });
 
   it.each([Number.NaN, Number.POSITIVE_INFINITY, 0.5, -2_147_483_647_001, 15_032_385_535_001, 8.7e15])(
-    'refuses a file of the time %d, by its path',
+    'refuses the file time %d, and names the path',
     (modifiedAt) => {
       const { code, message } = refusal(() => checkItem({ ...file('a'), modifiedAt }));
       expect(code).toBe('invalid_argument');
@@ -137,7 +137,7 @@ describe('toTreeTime', () => {
     { of: -1, want: -1 },
     { of: -1e15, want: -2_147_483_647_000 },
     { of: 1e15, want: 15_032_385_535_000 },
-  ])('makes $want of $of', ({ of, want }) => {
+  ])('converts $of to $want', ({ of, want }) => {
     expect(toTreeTime(of)).toBe(want);
     expect(refusal(() => checkItem({ ...file('a'), modifiedAt: want }))).toEqual({});
   });

@@ -11,8 +11,8 @@ import { itRandom } from '../../support/it-random.js';
 import { branch, emptyDirectory, file, leaf, link, NodeShelf, randomItems } from '../../support/trees.js';
 
 const shelf = new NodeShelf();
-/** Bytes that often mean something: tags, short lengths, letters, ends of ranges. */
-const telling = [
+/** Bytes that are likely to be significant: tags, short lengths, letters, boundary values. */
+const significantBytes = [
   0x0a, 0x12, 0x1a, 0x20, 0x28, 0x30, 0xa0, 0x06, 0x08, 0x10, 0x18, 0, 1, 2, 3, 4, 5, 0x7f, 0x80, 0xff, 0x61, 0x2f,
 ];
 const smallLeaf = leaf(
@@ -28,7 +28,7 @@ const smallBranch = branch(
   shelf.keepPart(branch(shelf.keepPart(leaf(file('d', 'x'.repeat(1000)))))),
 );
 
-/** undefined when the bytes are refused with the code that they should be refused with. */
+/** Returns undefined if the bytes are rejected with the expected code. */
 function decoded(bytes: Uint8Array): TreeNode | undefined {
   try {
     return decodeNode(bytes);
@@ -57,12 +57,12 @@ function itemOf(message: VirtualFsItem): TreeItem | undefined {
   return { kind: 'file', path, digest, executable, readonly, modifiedAt };
 }
 
-/** The schema's reader drops a byte order mark at the start of a text. Ours may not: that is another name. */
+/** The generated decoder strips a leading BOM. Cairn's must not, since that would change the name. */
 function withoutMarks(items: readonly TreeItem[]): TreeItem[] {
   return items.map((item) => ({ ...item, path: item.path.replace(/^\ufeff/, '') }));
 }
 
-/** The node as the schema reads it. */
+/** Decodes the node with the generated decoder. */
 function readBySchema(bytes: Uint8Array): TreeNode {
   const tree = fromBinary(TreeSchema, bytes);
   if (tree.parts.length === 0) return { kind: 'leaf', items: tree.items.map((item) => itemOf(item)!) };
@@ -80,7 +80,7 @@ describe('a node', () => {
     { what: 'no entries', node: leaf() },
     { what: 'entries', node: smallLeaf },
     { what: 'parts', node: smallBranch },
-  ])('of $what is read back, by the schema as well', ({ node }) => {
+  ])('with $what round-trips, also through the generated decoder', ({ node }) => {
     const bytes = encodeNode(node);
     expect(decodeNode(bytes)).toEqual(node);
     expect(readBySchema(bytes)).toEqual(node);
@@ -92,7 +92,7 @@ describe('a node', () => {
     expect(encodeNode(leaf())).toEqual(new Uint8Array(0));
   });
 
-  it('has the bytes that FORMATS.md shows', () => {
+  it('has the documented encoding', () => {
     const node = leaf({ ...file('bin/run', 'hello'), executable: true }, link('run', 'bin/run'), emptyDirectory('tmp'));
     expect(Buffer.from(encodeNode(node)).toString('hex')).toBe(
       '0a31' +
@@ -115,7 +115,7 @@ describe('a node', () => {
     );
   });
 
-  itRandom('of random entries is read back, by the schema as well', 30, (random) => {
+  itRandom('with random entries round-trips, also through the generated decoder', 30, (random) => {
     const items = randomItems(random, random.below(60));
     const bytes = encodeNode(leaf(...items));
     expect(decodeNode(bytes)).toEqual(leaf(...items));
@@ -136,56 +136,56 @@ describe('decodeNode', () => {
   it.each([
     { what: 'a leaf', node: smallLeaf },
     { what: 'a branch', node: smallBranch },
-  ])('accepts no change to one byte of $what but to another node', ({ node }) => {
+  ])('accepts a one-byte change to $what only if the result is canonical', ({ node }) => {
     const bytes = encodeNode(node);
     let accepted = 0;
     for (let at = 0; at < bytes.length; at++) {
-      for (const byte of telling) {
+      for (const byte of significantBytes) {
         if (byte === bytes[at]) continue;
         const changed = bytes.slice();
         changed[at] = byte;
         accepted += Number(expectCanonical(changed));
       }
     }
-    // Of hashes, names and numbers any byte may change.
-    expect(accepted).toBeGreaterThan(telling.length);
+    // Any byte of a hash, name or number may change.
+    expect(accepted).toBeGreaterThan(significantBytes.length);
   });
 
   it.each([
     { what: 'a leaf', node: smallLeaf },
     { what: 'a branch', node: smallBranch },
-  ])('refuses bytes cut off, put in, left out or doubled in $what', ({ node }) => {
+  ])('refuses truncated, inserted, removed or duplicated bytes in $what', ({ node }) => {
     const bytes = encodeNode(node);
     for (let at = 0; at <= bytes.length; at++) {
       const [head, tail] = [bytes.subarray(0, at), bytes.subarray(at)];
       expectCanonical(head);
       expectCanonical(tail);
       expectCanonical(concatBytes([head, tail.subarray(1)]));
-      for (const byte of telling) expectCanonical(concatBytes([head, Uint8Array.of(byte), tail]));
+      for (const byte of significantBytes) expectCanonical(concatBytes([head, Uint8Array.of(byte), tail]));
       for (let length = 1; length < 8; length++) expectCanonical(concatBytes([head, tail.subarray(0, length), tail]));
     }
   });
 
-  itRandom('reads random bytes and random messages without harm', 1000, (random) => {
+  itRandom('handles random bytes and messages safely', 1000, (random) => {
     expectCanonical(random.bytes(random.below(60)));
-    expectCanonical(Uint8Array.from({ length: random.below(16) }, () => random.pick(telling)));
+    expectCanonical(Uint8Array.from({ length: random.below(16) }, () => random.pick(significantBytes)));
   });
 
   const hash = `1220${'ab'.repeat(32)}`;
   const part = `1222${hash}`;
   it.each([
-    { what: 'an entry that is nothing', hex: '0a03' + '0a0161' },
+    { what: 'an entry of no kind', hex: '0a03' + '0a0161' },
     { what: 'an entry without a path', hex: '0a02' + '2001' },
     { what: 'an entry with an empty path', hex: '0a04' + '0a00' + '2001' },
     { what: 'an entry with a path that is absolute', hex: '0a06' + '0a022f61' + '2001' },
-    { what: 'an entry with a path that climbs', hex: '0a06' + '0a022e2e' + '2001' },
+    { what: 'an entry with a path of ..', hex: '0a06' + '0a022e2e' + '2001' },
     { what: 'a directory that is false', hex: '0a05' + '0a0161' + '2000' },
     { what: 'a directory that is two', hex: '0a05' + '0a0161' + '2002' },
     { what: 'a directory that is true in two bytes', hex: '0a06' + '0a0161' + '208100' },
-    { what: 'a directory that can be run', hex: '0a07' + '0a0161' + '2001' + '2801' },
+    { what: 'an executable directory', hex: '0a07' + '0a0161' + '2001' + '2801' },
     { what: 'a link to nothing', hex: '0a05' + '0a0161' + '1a00' },
     { what: 'a link that leads out', hex: '0a07' + '0a0161' + '1a022e2e' },
-    { what: 'a link that can be run', hex: '0a08' + '0a0161' + '1a0162' + '2801' },
+    { what: 'an executable link', hex: '0a08' + '0a0161' + '1a0162' + '2801' },
     { what: 'a link that is also a directory', hex: '0a08' + '0a0161' + '1a0162' + '2001' },
     { what: 'a file with a flag that is false', hex: `0a29${'0a0161'}1222${hash}2800` },
     { what: 'a file with its flags in the wrong order', hex: `0a2b${'0a0161'}1222${hash}30012801` },
@@ -203,7 +203,7 @@ describe('decodeNode', () => {
     { what: 'a name that is not UTF-8', hex: '0a05' + '0a01ff' + '2001' },
     { what: 'a name with half a character', hex: '0a07' + '0a03eda080' + '2001' },
     { what: 'a name in an overlong form', hex: '0a06' + '0a02c0af' + '2001' },
-    { what: 'a length with a needless byte', hex: '0a8500' + '0a0161' + '2001' },
+    { what: 'a length that is not minimal', hex: '0a8500' + '0a0161' + '2001' },
     { what: 'a group', hex: '0b0c' },
     { what: 'an unknown field', hex: '1801' },
     { what: 'a path twice', hex: '0a05' + '0a0161' + '2001' + '0a05' + '0a0161' + '2001' },
@@ -219,14 +219,14 @@ describe('decodeNode', () => {
       hex: `1229${part.replace('12', '0a')}12016218011229${part.replace('12', '0a')}1201611801`,
     },
     {
-      what: 'parts that begin alike',
+      what: 'parts with the same first path',
       hex: `1229${part.replace('12', '0a')}12016118011229${part.replace('12', '0a')}1201611801`,
     },
   ])('refuses $what', ({ hex }) => {
     expect(() => decodeNode(Buffer.from(hex, 'hex'))).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
 
-  it('accepts what the refused ones were made from', () => {
+  it('accepts the valid originals of those cases', () => {
     expect(decodeNode(Buffer.from(`0a270a01611222${hash}`, 'hex')).kind).toBe('leaf');
     expect(decodeNode(Buffer.from(`0a300a0161122b08ffffffffffffff0f${hash}`, 'hex')).kind).toBe('leaf');
     expect(decodeNode(Buffer.from(`1229${part.replace('12', '0a')}1201611801`, 'hex')).kind).toBe('branch');
@@ -240,7 +240,7 @@ describe('decodeNode', () => {
     expect(decoded(concatBytes([deps, items]))).toBeUndefined();
   });
 
-  it('does not look at what is too large', () => {
+  it('refuses oversized input without parsing it', () => {
     const items = Array.from({ length: 600 }, (_, i) =>
       emptyDirectory(`${String(i).padStart(4, '0')}${'x'.repeat(120)}`),
     );
@@ -250,7 +250,7 @@ describe('decodeNode', () => {
     expect(() => decodeNode(new Uint8Array(2 ** 24))).toThrow(/too many for a node/);
   });
 
-  it('reads a message of another writer when it is in the one encoding', () => {
+  it('accepts a canonical message from another encoder', () => {
     const message = create(TreeSchema, {
       items: [{ relativePath: 'a', item: { case: 'symlinkTarget', value: 'b' } }],
     });

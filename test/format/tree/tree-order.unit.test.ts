@@ -10,7 +10,7 @@ function check(items: Parameters<TreeOrder['check']>[0][]): void {
 }
 
 describe('TreeOrder', () => {
-  it('accepts names that begin alike', () => {
+  it('accepts names with a common prefix', () => {
     check(['a', 'a b', 'a!', 'a-', 'a-b/c', 'a-b/c-d', 'a.b', 'a0/b', 'ab', 'ab-/a', 'b'].map((path) => file(path)));
   });
 
@@ -18,20 +18,20 @@ describe('TreeOrder', () => {
     { what: 'a path twice', items: [file('a'), file('a', 2)], says: /"a" appears twice/ },
     { what: 'a path too late', items: [file('b'), file('a')], says: /"a" comes after "b"/ },
     { what: 'UTF-16 order', items: [file('𐀀'), file('\uffff')], says: /comes after/ },
-    { what: 'a path below a file', items: [file('a'), file('a/b')], says: /"a\/b" lies below "a"/ },
-    { what: 'a path far below a link', items: [link('a', 'b'), file('a/b/c/d')], says: /"a\/b\/c\/d" lies below "a"/ },
-    { what: 'a path below an empty directory', items: [emptyDirectory('a'), emptyDirectory('a/b')], says: /below "a"/ },
+    { what: 'a path below a file', items: [file('a'), file('a/b')], says: /"a\/b" is under "a"/ },
+    { what: 'a path far below a link', items: [link('a', 'b'), file('a/b/c/d')], says: /"a\/b\/c\/d" is under "a"/ },
+    { what: 'a path below an empty directory', items: [emptyDirectory('a'), emptyDirectory('a/b')], says: /under "a"/ },
     {
       what: 'a path below a file some entries before',
       items: [file('a'), file('a-'), file('a-b/c'), file('a.'), file('a/b')],
-      says: /"a\/b" lies below "a"/,
+      says: /"a\/b" is under "a"/,
     },
     {
       what: 'nested beginnings',
       items: [file('x/a'), file('x/a!'), file('x/a!b'), file('x/a!/c')],
       says: /comes after/,
     },
-    { what: 'a deeper one', items: [file('x/a'), file('x/a!'), file('x/a!!'), file('x/a!/c')], says: /below "x\/a!"/ },
+    { what: 'a deeper one', items: [file('x/a'), file('x/a!'), file('x/a!!'), file('x/a!/c')], says: /under "x\/a!"/ },
   ])('refuses $what', ({ items, says }) => {
     const act = () => check(items);
     expect(act).toThrow(says);

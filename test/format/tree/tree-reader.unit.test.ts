@@ -38,7 +38,7 @@ describe('TreeReader', () => {
     reader = await TreeReader.open(shelf.source, root.digest.hash);
   });
 
-  it('knows how much there is', () => {
+  it('reports the totals', () => {
     expect(reader.itemCount).toBe(5000);
     expect(reader.fileBytes).toBe(10 + 90 * 2 + 900 * 3 + 4000 * 4);
   });
@@ -60,7 +60,7 @@ describe('TreeReader', () => {
     }
   });
 
-  it('reads only what lies on the way', async () => {
+  it('reads only the nodes on the path', async () => {
     shelf.reads = [];
     const some = await all(
       (await TreeReader.open(shelf.source, shelf.stored.at(-1)!.hash)).items({ path: 'node_modules/package-7' }),
@@ -73,7 +73,7 @@ describe('TreeReader', () => {
     expect(shelf.reads.length).toBeLessThanOrEqual(4);
   });
 
-  it('stops reading when nobody wants more', async () => {
+  it('stops reading when the caller stops iterating', async () => {
     const fresh = await TreeReader.open(shelf.source, shelf.stored.at(-1)!.hash);
     shelf.reads = [];
     for await (const item of fresh.items()) {
@@ -83,7 +83,7 @@ describe('TreeReader', () => {
     expect(shelf.reads.length).toBeLessThanOrEqual(3);
   });
 
-  itRandom('agrees with brute force on what lies below a path and after another', 3, async (random) => {
+  itRandom('agrees with brute force for any path and start position', 3, async (random) => {
     const all_ = randomItems(random, random.pick([3, 30, 300, 2000]));
     if (all_.length === 0) return;
     const own = new NodeShelf();
@@ -94,7 +94,7 @@ describe('TreeReader', () => {
       const cut = path.split('/').slice(0, random.between(0, 7)).join('/');
       return random.pick([path, cut, `${path}!`, `${cut}0`, `${cut}-`, '']);
     };
-    for (let question = 0; question < 30; question++) {
+    for (let query = 0; query < 30; query++) {
       const [path, after] = [somePath(), somePath()];
       expect(await all(one.items({ path, after })), JSON.stringify({ path, after })).toEqual(
         expected(all_, path, after),
@@ -104,7 +104,7 @@ describe('TreeReader', () => {
     expect(await all(one.items())).toEqual(all_);
   });
 
-  it('says when the root, or a node, is missing', async () => {
+  it('reports a missing root or node', async () => {
     await expect(TreeReader.open(async () => undefined, emptyDigest.hash)).rejects.toMatchObject({ code: 'not_found' });
     const half = new NodeShelf();
     const root = await half.build(items);
@@ -115,7 +115,7 @@ describe('TreeReader', () => {
     expect(await broken.find(items.at(-1)!.path)).toEqual(items.at(-1));
   });
 
-  it('refuses what is no tree', async () => {
+  it('refuses a blob that is not a tree', async () => {
     for (const bytes of [bytesOf('hello'), new Uint8Array(1), new Uint8Array(2 ** 20)]) {
       await expect(TreeReader.open(async () => bytes, emptyDigest.hash)).rejects.toMatchObject({
         code: 'invalid_argument',
@@ -128,7 +128,7 @@ describe('a hostile tree', () => {
   const ab = leaf(file('a'), file('b'));
   const shelf = new NodeShelf();
   const part = shelf.keepPart.bind(shelf);
-  /** Branches on branches: one more level than a tree may have. */
+  /** Nests branches to the given height. */
   function tower(levels: number): TreeNode {
     let node: TreeNode = ab;
     for (let level = 1; level < levels; level++) node = branch(part(node));
@@ -136,88 +136,88 @@ describe('a hostile tree', () => {
   }
 
   it.each([
-    { what: 'a part that begins elsewhere', root: branch(part(ab, { firstPath: 'A' })), says: /does not begin where/ },
-    { what: 'a part with more entries', root: branch(part(ab, { itemCount: 1 })), says: /number of entries/ },
-    { what: 'a part with fewer entries', root: branch(part(ab, { itemCount: 3 })), says: /number of entries/ },
-    { what: 'a part with other bytes', root: branch(part(ab, { fileBytes: 3 })), says: /bytes in files/ },
+    { what: 'a part that begins elsewhere', root: branch(part(ab, { firstPath: 'A' })), says: /does not start at/ },
+    { what: 'a part with more entries', root: branch(part(ab, { itemCount: 1 })), says: /entry count/ },
+    { what: 'a part with fewer entries', root: branch(part(ab, { itemCount: 3 })), says: /entry count/ },
+    { what: 'a part with other bytes', root: branch(part(ab, { fileBytes: 3 })), says: /total file size/ },
     {
       what: 'a branch that adds up to something else',
       root: branch(part(branch(part(ab, { itemCount: 5 }), part(leaf(file('c')), { itemCount: 2 })), { itemCount: 7 })),
-      says: /number of entries/,
+      says: /entry count/,
     },
     {
       what: 'a part of another size',
       root: branch(part(ab, { node: { ...shelf.keep(ab), size: 7 } })),
-      says: /another size/,
+      says: /have the size/,
     },
     {
       what: 'a part that reaches into the next',
       root: branch(part(leaf(file('a'), file('c'))), part(leaf(file('b')))),
-      says: /reaches into/,
+      says: /overlaps/,
     },
     {
       what: 'a part that ends where the next begins',
       root: branch(part(ab), part(leaf(file('b', 'other')))),
-      says: /reaches into/,
+      says: /overlaps/,
     },
     {
       what: 'a part deep down that reaches into the next of its parent',
       root: branch(part(branch(part(ab), part(leaf(file('c'), file('e'))))), part(leaf(file('d')))),
-      says: /reaches into/,
+      says: /overlaps/,
     },
-    { what: 'a part that is empty', root: branch(part(leaf(), { itemCount: 1, firstPath: 'a' })), says: /number of/ },
+    { what: 'a part that is empty', root: branch(part(leaf(), { itemCount: 1, firstPath: 'a' })), says: /entry count/ },
     { what: 'more levels than there may be', root: tower(limits.treeHeightMax + 1), says: /levels deep/ },
     {
       what: 'a path below a file in another leaf',
       root: branch(part(leaf(file('a'))), part(leaf(file('a/b')))),
-      says: /"a\/b" lies below "a"/,
+      says: /"a\/b" is under "a"/,
     },
     {
-      what: 'a path below a link leaves away',
+      what: 'a path below a link in a distant leaf',
       root: branch(
         part(leaf(link('a', 'x'))),
         part(leaf(file('a-'))),
         part(branch(part(leaf(file('a.'))), part(leaf(file('a/b'))))),
       ),
-      says: /"a\/b" lies below "a"/,
+      says: /"a\/b" is under "a"/,
     },
     {
       what: 'a path below an empty directory in another leaf',
       root: branch(part(leaf(emptyDirectory('a'))), part(leaf(emptyDirectory('a/b')))),
-      says: /"a\/b" lies below "a"/,
+      says: /"a\/b" is under "a"/,
     },
     {
-      what: 'a node that is no node',
+      what: 'a child that is not a node',
       root: branch({ ...part(ab), node: shelf.keep(leaf(file('/'))) }),
       says: /absolute/,
     },
     { what: 'a link that leads out', root: branch(part(ab), part(leaf(link('c', '../d')))), says: /leads out/ },
     { what: 'a link to an absolute path', root: branch(part(ab), part(leaf(link('c', '/')))), says: /is absolute/ },
     {
-      what: 'a path that climbs',
+      what: 'a path with ..',
       root: branch(part(ab), part(leaf(file('c/../d')), { firstPath: 'c' })),
       says: /'\.\.'/,
     },
   ])('is refused: $what', async ({ root, says }) => {
     const { hash } = shelf.keep(root);
-    const gathered = TreeReader.open(shelf.source, hash).then((reader) => all(reader.items()));
-    await expect(gathered).rejects.toMatchObject({ code: 'invalid_argument', message: expect.stringMatching(says) });
+    const collected = TreeReader.open(shelf.source, hash).then((reader) => all(reader.items()));
+    await expect(collected).rejects.toMatchObject({ code: 'invalid_argument', message: expect.stringMatching(says) });
   });
 
-  it('is read as far as a tree may be high', async () => {
+  it('is readable up to the maximum height', async () => {
     const reader = await TreeReader.open(shelf.source, shelf.keep(tower(limits.treeHeightMax)).hash);
     expect((await all(reader.items())).length).toBe(2);
     expect(await reader.find('b')).toEqual(file('b'));
   });
 
-  it('is refused when it counts beyond what can be counted', async () => {
+  it('is refused when its totals overflow', async () => {
     const much = { itemCount: 2 ** 53 - 1 };
     const root = shelf.keep(branch(part(ab, much), part(leaf(file('c')), much)));
     await expect(TreeReader.open(shelf.source, root.hash)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 
-  it('is refused when a source closes a circle', async () => {
-    // No hash function lets this be; a careless source could.
+  it('is refused when the source returns a cycle', async () => {
+    // Impossible with verified hashes, but a careless source could do it.
     const node = encodeNode(branch(part(ab), part(leaf(file('c')))));
     const digest = shelf.keep(branch(part(ab), part(leaf(file('c')))));
     const circle = encodeNode(
@@ -230,12 +230,12 @@ describe('a hostile tree', () => {
     await expect(all(reader.items())).rejects.toMatchObject({ code: 'invalid_argument', message: /levels deep/ });
   });
 
-  it('is refused at the path in question, too', async () => {
+  it('is also refused when only one path is read', async () => {
     const root = shelf.keep(branch(part(leaf(file('a'))), part(leaf(file('a-'))), part(leaf(file('a/b'), file('c')))));
     const reader = await TreeReader.open(shelf.source, root.hash);
     await expect(all(reader.items({ path: 'a' }))).rejects.toMatchObject({ code: 'invalid_argument' });
-    const lying = shelf.keep(branch(part(leaf(file('a'), file('z'))), part(ab, { firstPath: 'm' })));
-    const other = await TreeReader.open(shelf.source, lying.hash);
+    const forged = shelf.keep(branch(part(leaf(file('a'), file('z'))), part(ab, { firstPath: 'm' })));
+    const other = await TreeReader.open(shelf.source, forged.hash);
     for (const path of ['a', 'z']) await expect(other.find(path)).rejects.toMatchObject({ code: 'invalid_argument' });
   });
 });

@@ -1,4 +1,4 @@
-// How hashers behave, apart from the digests they give: views, re-used buffers, many at once, ending early.
+// Hasher behavior apart from digests: views, reused buffers, interleaving, and discarding.
 
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
@@ -24,7 +24,7 @@ function hasherSuite(engine: HashEngine): void {
     expect(hashHex(hasher.digest().hash)).toBe(want);
   });
 
-  it('does not keep a piece', () => {
+  it('does not retain its input', () => {
     const bytes = random.bytes(200_000);
     const scratch = new Uint8Array(70_000);
     const hasher = engine.createHasher();
@@ -36,7 +36,7 @@ function hasherSuite(engine: HashEngine): void {
     expect(hashHex(hasher.digest().hash)).toBe(hashHex(engine.hash(bytes)));
   });
 
-  it('gives each answer memory of its own', () => {
+  it('returns each hash in a new buffer', () => {
     const bytes = random.bytes(100);
     const first = engine.hash(bytes);
     const text = hashHex(first);
@@ -47,7 +47,7 @@ function hasherSuite(engine: HashEngine): void {
     expect(first.buffer.byteLength).toBe(32);
   });
 
-  it('keeps many hashers apart', () => {
+  it('keeps interleaved hashers independent', () => {
     const inputs = Array.from({ length: 50 }, (_, i) => random.bytes(1000 + 100 * i));
     const hashers = inputs.map(() => engine.createHasher());
     for (let at = 0; at < 6000; at += 500) {
@@ -93,5 +93,5 @@ function hasherSuite(engine: HashEngine): void {
 }
 
 describe('wasm', () => hasherSuite(wasmEngine));
-describe('wasm of pages', () => hasherSuite(browserEngine));
+describe('wasm for browsers', () => hasherSuite(browserEngine));
 describeWith('native', '@napi-rs/blake-hash', nativeEngine, hasherSuite);

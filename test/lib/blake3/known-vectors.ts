@@ -1,9 +1,9 @@
-// Known answers of our own making, for machines without the published vectors: lengths from 0 up, across the edges of
-// blocks (64 bytes), of chunks (1 KiB) and of subtrees. Byte i of each input is (7 × i + floor(i ÷ 256)) mod 256.
+// Cairn's own test vectors, for machines without the published ones. The lengths cross the boundaries of blocks (64
+// bytes), chunks (1 KiB) and subtrees. Byte i of each input is (7 × i + floor(i ÷ 256)) mod 256.
 // Computed with the `blake3` package of PyPI, version 1.0.11, which wraps the Rust reference crate:
 //   for n in lengths: blake3(bytes((7 * i + i // 256) % 256 for i in range(n))).hexdigest()
 
-export const knownAnswers: readonly { readonly length: number; readonly hash: string }[] = [
+export const knownVectors: readonly { readonly length: number; readonly hash: string }[] = [
   { length: 0, hash: 'af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262' },
   { length: 1, hash: '2d3adedff11b61f14c886e35afa036736dcd87a74d27b5c1510225d0f592e213' },
   { length: 2, hash: 'b9e2c902602007a58a4bbdafacd9bbaddf3ba2d2d2a0ea9a0d80b6b2db382850' },

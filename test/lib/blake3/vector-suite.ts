@@ -3,19 +3,19 @@ import { hashHex } from '../../../src/base/digest.js';
 import type { HashEngine } from '../../../src/lib/blake3/hash-engine.js';
 import { randomSplit, seededRandom } from '../../support/random.js';
 
-export interface Answer {
+export interface Vector {
   readonly input: Uint8Array;
   readonly hash: string;
 }
 
-export function vectorSuite(engine: HashEngine, answers: readonly Answer[]): void {
+export function vectorSuite(engine: HashEngine, vectors: readonly Vector[]): void {
   const random = seededRandom(1);
 
-  it.each(answers)('hashes $input.length bytes at once', ({ input, hash }) => {
+  it.each(vectors)('hashes $input.length bytes in one call', ({ input, hash }) => {
     expect(hashHex(engine.hash(input))).toBe(hash);
   });
 
-  it.each(answers)('hashes $input.length bytes in pieces', ({ input, hash }) => {
+  it.each(vectors)('hashes $input.length bytes in pieces', ({ input, hash }) => {
     for (const pieceBytesMax of [70, 1025, 70_000]) {
       if (input.length / pieceBytesMax > 2000) continue;
       const hasher = engine.createHasher();

@@ -6,10 +6,12 @@ import { browserEngine } from '../../../src/lib/blake3/browser-engine.js';
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
 import { describeWith, sharedPath } from '../../support/shared.js';
-import { type Answer, vectorSuite } from './vector-suite.js';
+import { type Vector, vectorSuite } from './vector-suite.js';
 
-/** The published file gives a length of the sequence 0, 1, …, 250, 0, … and an extended output of which 32 bytes count. */
-function publishedAnswers(path: string): Answer[] {
+/**
+ * Each published vector has a length of the sequence 0, 1, …, 250, 0, … and an extended output, cut here to 32 bytes.
+ */
+function publishedVectors(path: string): Vector[] {
   const file: { cases: { input_len: number; hash: string }[] } = JSON.parse(readFileSync(path, 'utf8'));
   return file.cases.map(({ input_len: length, hash }) => ({
     input: Uint8Array.from({ length }, (_, i) => i % 251),
@@ -18,9 +20,9 @@ function publishedAnswers(path: string): Answer[] {
 }
 
 describeWith('published vectors', 'vectors/blake3.json', sharedPath('vectors/blake3.json'), (path) => {
-  const answers = publishedAnswers(path);
-  it('are all there', () => expect(answers.length).toBeGreaterThan(30));
-  describe('wasm', () => vectorSuite(wasmEngine, answers));
-  describe('wasm of pages', () => vectorSuite(browserEngine, answers));
-  describeWith('native', '@napi-rs/blake-hash', nativeEngine, (engine) => vectorSuite(engine, answers));
+  const vectors = publishedVectors(path);
+  it('are all there', () => expect(vectors.length).toBeGreaterThan(30));
+  describe('wasm', () => vectorSuite(wasmEngine, vectors));
+  describe('wasm for browsers', () => vectorSuite(browserEngine, vectors));
+  describeWith('native', '@napi-rs/blake-hash', nativeEngine, (engine) => vectorSuite(engine, vectors));
 });

@@ -1,4 +1,4 @@
-// All engines against our own known answers, at once and in pieces.
+// All engines against Cairn's own test vectors, in one call and in pieces.
 
 import { describe, expect, it } from 'vitest';
 import { hashHex } from '../../../src/base/digest.js';
@@ -7,18 +7,18 @@ import { createHasher, digestBlob, hashBytes, hashEngine } from '../../../src/li
 import { nativeEngine } from '../../../src/lib/blake3/native-engine.js';
 import { wasmEngine } from '../../../src/lib/blake3/wasm-engine.js';
 import { describeWith } from '../../support/shared.js';
-import { knownAnswers, knownInput } from './known-answers.js';
-import { type Answer, vectorSuite } from './vector-suite.js';
+import { knownInput, knownVectors } from './known-vectors.js';
+import { type Vector, vectorSuite } from './vector-suite.js';
 
-const ours: Answer[] = knownAnswers.map(({ length, hash }) => ({ input: knownInput(length), hash }));
+const ours: Vector[] = knownVectors.map(({ length, hash }) => ({ input: knownInput(length), hash }));
 
-describe('our known answers', () => {
+describe("Cairn's own test vectors", () => {
   it('cover every edge and are all different', () => {
     expect(ours.length).toBeGreaterThan(36);
     expect(new Set(ours.map(({ hash }) => hash)).size).toBe(ours.length);
   });
   describe('wasm', () => vectorSuite(wasmEngine, ours));
-  describe('wasm of pages', () => vectorSuite(browserEngine, ours));
+  describe('wasm for browsers', () => vectorSuite(browserEngine, ours));
   describeWith('native', '@napi-rs/blake-hash', nativeEngine, (engine) => vectorSuite(engine, ours));
   describe('chosen engine', () => {
     it.each(ours)('hashes $input.length bytes', ({ input, hash }) => {

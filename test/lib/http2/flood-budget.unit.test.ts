@@ -4,8 +4,8 @@ import { FloodBudget } from '../../../src/lib/http2/flood-budget.js';
 import { errorCodes } from '../../../src/lib/http2/protocol.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-describe('Patience', () => {
-  it('is used up by many frames at once, and comes back with time', () => {
+describe('FloodBudget', () => {
+  it('is exhausted by a burst of frames, and refills over time', () => {
     const clock = new ManualClock();
     const floodBudget = new FloodBudget(clock);
     const calm = expect.objectContaining({ code: errorCodes.enhanceYourCalm });

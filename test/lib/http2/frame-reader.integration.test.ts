@@ -5,24 +5,24 @@ import { itRandom } from '../../support/it-random.js';
 import { randomSplit } from '../../support/random.js';
 import { frame, preface } from '../../support/raw-http2.js';
 
-/** Reads the pieces, and tells what was handed out, with neighbouring pieces of DATA joined. */
+/** Feeds the pieces to a reader and returns its events, with adjacent DATA pieces merged. */
 function read(pieces: readonly Uint8Array[]): string[] {
-  const told: string[] = [];
+  const events: string[] = [];
   let data = '';
   const reader = new FrameReader({
     frame: (type, flags, streamId, payload) =>
-      told.push(`frame ${type} ${flags} ${streamId} ${payload.toString('hex')}`),
-    dataBegins: (flags, streamId, length) => told.push(`data ${flags} ${streamId} ${length}`),
+      events.push(`frame ${type} ${flags} ${streamId} ${payload.toString('hex')}`),
+    dataBegins: (flags, streamId, length) => events.push(`data ${flags} ${streamId} ${length}`),
     data: (piece) => {
       data += piece.toString('hex');
     },
     dataEnds: () => {
-      told.push(`end ${data}`);
+      events.push(`end ${data}`);
       data = '';
     },
   });
   for (const piece of pieces) reader.read(Buffer.from(piece));
-  return told;
+  return events;
 }
 
 const frames = [
@@ -46,7 +46,7 @@ const want = [
 ];
 
 describe('FrameReader', () => {
-  it('finds the same frames wherever they are cut', () => {
+  it('finds the same frames wherever the input is split', () => {
     expect(read([bytes])).toEqual(want);
     expect(read(Array.from(bytes, (byte) => Uint8Array.of(byte)))).toEqual(want);
     for (let at = 0; at < bytes.length; at++) {
@@ -54,14 +54,14 @@ describe('FrameReader', () => {
     }
   });
 
-  itRandom('finds the same frames however often they are cut', 200, (random) => {
+  itRandom('finds the same frames however often the input is split', 200, (random) => {
     expect(read(randomSplit(random, bytes, random.between(1, 30)))).toEqual(want);
   });
 
   it.each([
     { name: 'another preface', sent: Buffer.from('PRI * HTTP/2.0\r\n\r\nXX'), code: errorCodes.protocolError },
     {
-      name: 'a frame longer than was agreed',
+      name: 'an oversized frame',
       sent: Buffer.concat([preface, Buffer.from([0, 0x40, 1, 0, 0, 0, 0, 0, 1])]),
       code: errorCodes.frameSizeError,
     },

@@ -5,8 +5,8 @@ import { FrameWriter } from '../../../src/lib/http2/frame-writer.js';
 import { frameTypes } from '../../../src/lib/http2/protocol.js';
 
 it.each([
-  { name: 'all of a buffer for frames that leave at once', waiting: 0, bytes: limits.frameBufferBytes },
-  { name: 'no more than their own bytes for frames that wait behind others', waiting: 1, bytes: 17 },
+  { name: 'the whole buffer for frames that are sent immediately', waiting: 0, bytes: limits.frameBufferBytes },
+  { name: 'only a copy for frames queued behind others', waiting: 1, bytes: 17 },
 ])('holds $name', ({ waiting, bytes }) => {
   const written: Uint8Array[] = [];
   const socket = { writableLength: waiting, write: (piece: Uint8Array) => written.push(piece) };

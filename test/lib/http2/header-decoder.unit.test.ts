@@ -43,8 +43,8 @@ describe('HeaderDecoder', () => {
     expect(huffman.map(decode)).toEqual(wanted);
   });
 
-  it('forgets old headers when the table is full, as in appendix C.6', () => {
-    // The examples have a table of 256 bytes, which the first block has to say here.
+  it('evicts old entries when the table is full, as in appendix C.6', () => {
+    // The examples use a table of 256 bytes, which the first block has to set here.
     expect(
       decode(
         '3fe101 4882 6402 5885 aec3 771a 4b61 96d0 7abe 9410 54d4 44a8 2005 9504 0b81 66e0 82a6 2d1b ff6e 919d 29ad 1718 63c7 8f0b 97c8 e9ae 82ae 43d3',
@@ -80,7 +80,7 @@ describe('HeaderDecoder', () => {
     expect(() => decode(hex)).toThrow(expect.objectContaining({ code: errorCodes.compressionError }));
   });
 
-  it('does not unfold a bomb, and still knows what later blocks refer to', () => {
+  it('does not expand an HPACK bomb, and keeps its table in sync', () => {
     const long = 'x'.repeat(4000);
     const first = Buffer.concat([Buffer.from([0x40, 1, 0x61, 0x7f, 0xa1, 0x1e]), Buffer.from(long)]);
     expect(decoder.decode(first)).toHaveLength(1);
@@ -88,7 +88,7 @@ describe('HeaderDecoder', () => {
     expect(decode('be')).toEqual([`a: ${long}`]);
   });
 
-  it('reads what we write ourselves', () => {
+  it('decodes the output of HeaderBlock', () => {
     const fields = {
       ':status': 404,
       'content-length': 300,

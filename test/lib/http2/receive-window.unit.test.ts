@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ReceiveWindow } from '../../../src/lib/http2/receive-window.js';
 
 describe('ReceiveWindow', () => {
-  it('bounds what comes by what was granted', () => {
+  it('rejects bytes beyond the window', () => {
     const window = new ReceiveWindow(100);
     expect(window.receive(100)).toBe(true);
     expect(window.take(49)).toBe(0);
@@ -10,7 +10,7 @@ describe('ReceiveWindow', () => {
     expect([window.receive(60), window.receive(1)]).toEqual([true, false]);
   });
 
-  it('grants more at once when it is widened', () => {
+  it('grants more immediately when it is widened', () => {
     const window = new ReceiveWindow(100);
     window.receive(100);
     expect([window.take(40), window.widen(900)]).toEqual([0, 940]);

@@ -23,7 +23,7 @@ describe('requestHeaders', () => {
     });
   });
 
-  it('takes a name from Object for a header like others', () => {
+  it('treats names of Object properties like any other header', () => {
     expect(requestHeaders(headers([...head, 'constructor: x', '__proto__: y']))).toMatchObject({ constructor: 'x' });
   });
 
@@ -34,9 +34,9 @@ describe('requestHeaders', () => {
     { name: 'no host', lines: head.slice(0, 3) },
     { name: 'two paths', lines: [...head, ':path: /'] },
     { name: 'two hosts', lines: [...head, 'host: a', 'host: b'] },
-    { name: 'a pseudo-header behind others', lines: ['a: b', ...head] },
+    { name: 'a pseudo-header after a regular one', lines: ['a: b', ...head] },
     { name: 'an unknown pseudo-header', lines: [':x: y', ...head] },
-    { name: 'a pseudo-header of answers', lines: [':status: 200', ...head] },
+    { name: 'a response pseudo-header', lines: [':status: 200', ...head] },
     { name: 'a capital letter', lines: [...head, 'Accept: */*'] },
     { name: 'an empty name', lines: [...head, ': x'] },
     { name: 'a line break', lines: [...head, 'a: b\nc'] },
@@ -47,8 +47,8 @@ describe('requestHeaders', () => {
         lines: [line, ...head.filter((other) => !other.startsWith(line.split(' ')[0]!))],
       }),
     ),
-    { name: 'a header about the connection', lines: [...head, 'connection: close'] },
-    { name: 'other trailers than it may announce', lines: [...head, 'te: gzip'] },
+    { name: 'a connection-specific header', lines: [...head, 'connection: close'] },
+    { name: 'a te value other than trailers', lines: [...head, 'te: gzip'] },
   ])('refuses $name', ({ lines }) => {
     expect(requestHeaders(headers(lines))).toBeUndefined();
   });

@@ -1,5 +1,5 @@
-// Our HTTP/2 against Node's: both get the same bytes, cut in the same places, with one handler behind them. A client must see the
-// same answers, and the same streams reset.
+// Differential test of Cairn's HTTP/2 against Node's. Both get the same bytes, split at the same offsets, and run the
+// same handler. The client must see the same responses and the same stream resets.
 
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect } from 'vitest';
@@ -17,7 +17,7 @@ import { randomSplit, type SeededRandom } from '../../support/random.js';
 import { data, frame, numbers, ordinary, preface, RawHttp2, setting } from '../../support/raw-http2.js';
 import { portParts } from '../../support/stream-memory.js';
 
-/** Tells what it got. */
+/** Echoes a summary of the request. */
 const echo: RequestListener = async (request, response) => {
   const hash = createHash('sha1');
   try {
@@ -26,14 +26,14 @@ const echo: RequestListener = async (request, response) => {
     return;
   }
   const { ':authority': _, ...headers } = request.headers;
-  const told = JSON.stringify([request.method, request.url, headers, hash.digest('hex')]);
+  const summary = JSON.stringify([request.method, request.url, headers, hash.digest('hex')]);
   response.writeHead(request.url === '/none' ? 204 : 200, {
     'content-type': 'text/plain',
     'set-cookie': ['a=1', 'b=2'],
   });
   if (request.url === '/trailers') response.addTrailers({ 'x-end': 'here' });
   if (request.url === '/none') response.end();
-  else response.end(told.repeat(request.url === '/long' ? 1000 : 1));
+  else response.end(summary.repeat(request.url === '/long' ? 1000 : 1));
 };
 
 interface Side {
@@ -60,7 +60,7 @@ afterAll(async () => {
   }
 });
 
-/** A request in as many frames as may be, with whatever frames allow beside it. */
+/** A request split into many frames, with the optional fields that frames allow. */
 function randomRequest(random: SeededRandom, streamId: number): Buffer[] {
   const hasBody = random.chance(0.7);
   const body = hasBody ? random.bytes(random.pick([0, 1, 100, 20_000])) : new Uint8Array(0);
@@ -103,7 +103,7 @@ function randomRequest(random: SeededRandom, streamId: number): Buffer[] {
 }
 
 /** What the client sees of each stream. */
-async function answersTo(pieces: readonly Uint8Array[], streamIds: readonly number[], number: number) {
+async function responsesTo(pieces: readonly Uint8Array[], streamIds: readonly number[], number: number) {
   const client = RawHttp2.open(number, Buffer.concat([preface, setting(settingNames.initialWindowSize, 2 ** 20)]));
   client.send(frame(frameTypes.windowUpdate, 0, 0, numbers(2 ** 30)));
   for (const piece of pieces) {
@@ -133,12 +133,12 @@ async function answersTo(pieces: readonly Uint8Array[], streamIds: readonly numb
   }));
 }
 
-itRandom('a client cannot tell our HTTP/2 from that of Node', 25, async (random) => {
+itRandom("a client cannot distinguish Cairn's HTTP/2 from Node's", 25, async (random) => {
   const streamIds = Array.from({ length: random.between(1, 5) }, (_, index) => 2 * index + 1);
   const frames = streamIds.flatMap((id) => randomRequest(random, id));
   const pieces = randomSplit(random, Buffer.concat(frames), random.pick([100, 3000, 100_000]));
   const [own, node] = await withinAMinute(
-    Promise.all(sides.map(({ number }) => answersTo(pieces, streamIds, number))),
+    Promise.all(sides.map(({ number }) => responsesTo(pieces, streamIds, number))),
     () => `${frames.length} frames`,
   );
   expect(own).toEqual(node);

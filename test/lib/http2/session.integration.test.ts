@@ -1,5 +1,5 @@
-// What a session does with frames that no ordinary client sends, or not in this order. What ordinary clients see is tested with the
-// faces, and h2spec holds all of it against the standard (test/clients/h2spec.system.test.ts).
+// How a session handles frames that ordinary clients do not send, or not in this order. Ordinary clients are tested
+// with the protocol handlers, and h2spec checks conformance (test/clients/h2spec.system.test.ts).
 
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -18,12 +18,12 @@ const { endHeaders, endStream } = frameFlags;
 const head = new HeaderBlock({ ':status': 200 });
 const largeHead = new HeaderBlock({ ':status': 200, 'x-large': 'x'.repeat(60_000) });
 
-/** A stream of which the test decides what becomes. */
+/** A stream that the test controls. */
 interface Taken extends ServerStream {
   received: string;
-  /** `open` until the request is complete, or cut off. */
+  /** `open` until the request is complete or interrupted. */
   state: 'open' | 'complete' | 'closed';
-  /** How often it was told that nothing more comes. */
+  /** How many times `closed` was called. */
   closings: number;
 }
 
@@ -56,7 +56,7 @@ beforeEach(async () => {
       },
       end() {
         taken.state = 'complete';
-        if (taken.headers[':path'] === '/') answer(taken, 'done');
+        if (taken.headers[':path'] === '/') respond(taken, 'done');
         if (taken.headers[':path'] === '/large') taken.respond(largeHead, true);
       },
       closed() {
@@ -82,7 +82,7 @@ afterEach(() => {
 
 const portOf = () => (server.address() as AddressInfo).port;
 
-function answer(stream: ServerStream, body: string): void {
+function respond(stream: ServerStream, body: string): void {
   stream.respond(head);
   stream.write(Buffer.from(body));
   stream.end(undefined);
@@ -95,7 +95,7 @@ async function settled(): Promise<void> {
   await expect.poll(() => client.of(ping).length > before || client.hasEnded).toBe(true);
 }
 
-async function isAnswered(streamId: number): Promise<void> {
+async function awaitResponse(streamId: number): Promise<void> {
   await expect.poll(() => client.of(dataType, streamId).some(({ flags }) => (flags & endStream) !== 0)).toBe(true);
 }
 
@@ -105,15 +105,19 @@ const flood = limits.floodTokensCountMax + 10;
 describe('a peer that breaks the rules', () => {
   const open = request(1, { ':path': '/held' }, 0);
   it.each([
-    { name: 'pings without end', sent: [times(flood, frame(ping, 0, 0, new Uint8Array(8)))], code: 11 },
-    { name: 'settings without end', sent: [times(flood, frame(settings))], code: 11 },
-    { name: 'priorities without end', sent: [times(flood, frame(priority, 0, 3, new Uint8Array(5)))], code: 11 },
-    { name: 'unknown frames without end', sent: [times(flood, frame(99))], code: 11 },
-    { name: 'empty data without end', sent: [open, times(flood, data(1, ''))], code: 11 },
-    { name: 'tiny windows without end', sent: [open, times(flood, frame(windowUpdate, 0, 1, numbers(1)))], code: 11 },
-    { name: 'resets without end', sent: [request(1), times(flood, frame(resetStream, 0, 1, numbers(8)))], code: 11 },
+    { name: 'a PING flood', sent: [times(flood, frame(ping, 0, 0, new Uint8Array(8)))], code: 11 },
+    { name: 'a SETTINGS flood', sent: [times(flood, frame(settings))], code: 11 },
+    { name: 'a PRIORITY flood', sent: [times(flood, frame(priority, 0, 3, new Uint8Array(5)))], code: 11 },
+    { name: 'a flood of unknown frames', sent: [times(flood, frame(99))], code: 11 },
+    { name: 'a flood of empty DATA', sent: [open, times(flood, data(1, ''))], code: 11 },
     {
-      name: 'headers without end',
+      name: 'a flood of tiny window updates',
+      sent: [open, times(flood, frame(windowUpdate, 0, 1, numbers(1)))],
+      code: 11,
+    },
+    { name: 'a RST_STREAM flood', sent: [request(1), times(flood, frame(resetStream, 0, 1, numbers(8)))], code: 11 },
+    {
+      name: 'a CONTINUATION flood',
       sent: [frame(headers, 0, 1, new Uint8Array(1).fill(0x82)), times(1000, frame(continuation, 0, 1))],
       code: 11,
     },
@@ -123,15 +127,15 @@ describe('a peer that breaks the rules', () => {
       code: 1,
     },
     { name: 'headers that are interrupted by data', sent: [frame(headers, 0, 1), data(1, 'x')], code: 1 },
-    { name: 'a continuation of nothing', sent: [frame(continuation, endHeaders, 1)], code: 1 },
+    { name: 'an unexpected CONTINUATION', sent: [frame(continuation, endHeaders, 1)], code: 1 },
     { name: 'headers that cannot be read', sent: [frame(headers, endHeaders, 1, Uint8Array.of(0xbe))], code: 9 },
-    { name: 'a stream of the wrong side', sent: [request(2)], code: 1 },
+    { name: 'an even stream id', sent: [request(2)], code: 1 },
     { name: 'a push', sent: [frame(frameTypes.pushPromise, 0, 1)], code: 1 },
     { name: 'data for no stream', sent: [data(5, 'x')], code: 1 },
-    { name: 'data behind the end', sent: [request(1), data(1, 'x')], code: 5 },
+    { name: 'DATA after END_STREAM', sent: [request(1), data(1, 'x')], code: 5 },
     { name: 'a padding as long as its frame', sent: [open, frame(dataType, 8, 1, Uint8Array.of(1))], code: 1 },
     { name: 'a window that overflows', sent: [frame(windowUpdate, 0, 0, numbers(2 ** 31 - 1))], code: 3 },
-    { name: 'a window that is widened by nothing', sent: [frame(windowUpdate, 0, 0, numbers(0))], code: 1 },
+    { name: 'a window update of 0', sent: [frame(windowUpdate, 0, 0, numbers(0))], code: 1 },
     {
       name: 'a window that is too large from the start',
       sent: [setting(settingNames.initialWindowSize, 2 ** 31)],
@@ -139,7 +143,7 @@ describe('a peer that breaks the rules', () => {
     },
     { name: 'frames that are too small', sent: [setting(settingNames.maxFrameSize, 16_383)], code: 1 },
     { name: 'a ping that is too short', sent: [frame(ping, 0, 0, new Uint8Array(7))], code: 6 },
-  ])('is told of $name, and the connection ends', async ({ sent, code }) => {
+  ])('gets GOAWAY for $name, and the connection ends', async ({ sent, code }) => {
     client.send(...sent);
     await expect.poll(() => client.farewells).toEqual([code]);
     const [farewell] = client.of(frameTypes.goAway);
@@ -152,13 +156,13 @@ describe('a peer that breaks the rules', () => {
   it.each([
     { name: 'no HTTP/2 at all', greeting: Buffer.from('GET / HTTP/1.1\r\nhost: localhost\r\n\r\n') },
     { name: 'no settings first', greeting: Buffer.concat([preface, request(1)]) },
-  ])('is told that it speaks $name', async ({ greeting }) => {
+  ])('gets GOAWAY for $name', async ({ greeting }) => {
     const other = RawHttp2.open(portOf(), greeting);
     await expect.poll(() => other.farewells).toEqual([errorCodes.protocolError]);
     other.socket.destroy();
   });
 
-  it('is left when it never sends its settings', async () => {
+  it('is disconnected if it never sends SETTINGS', async () => {
     const other = RawHttp2.open(portOf(), preface);
     await expect.poll(() => other.of(settings).length).toBe(1);
     clock.advance(1000);
@@ -167,21 +171,21 @@ describe('a peer that breaks the rules', () => {
   });
 });
 
-it('lets a peer widen its window and measure the connection at each answer, however fast they come', async () => {
+it('allows a WINDOW_UPDATE and a PING after every response, at any rate', async () => {
   const measures = frame(ping, 0, 0, new Uint8Array(8));
   client.send(times(limits.floodTokensCountMax - 1, measures));
   for (const id of [1, 3, 5, 7]) {
     client.send(request(id));
-    await isAnswered(id);
+    await awaitResponse(id);
     client.send(frame(windowUpdate, 0, 0, numbers('done'.length)), measures);
   }
-  await isAnswered(7);
+  await awaitResponse(7);
   client.send(request(9));
-  await isAnswered(9);
+  await awaitResponse(9);
   expect(client.farewells).toEqual([]);
 });
 
-it('reads no further while a peer takes no answers', async () => {
+it('stops reading while the peer does not read its responses', async () => {
   client.socket.pause();
   const isHeldUp = () => streams[0]?.socket.isPaused() === true;
   let count = 0;
@@ -194,12 +198,12 @@ it('reads no further while a peer takes no answers', async () => {
   expect(streams.every(({ closings }) => closings === 1)).toBe(true);
 });
 
-describe('what is wrong with one stream', () => {
+describe('a stream error', () => {
   it.each([
-    { name: 'headers that no request has', sent: [request(1, { ':x': '' })], code: 1 },
+    { name: 'malformed headers', sent: [request(1, { ':x': '' })], code: 1 },
     { name: 'more bytes than announced', sent: [request(1, { 'content-length': 1 }, 0), data(1, 'xy')], code: 1 },
     { name: 'fewer bytes than announced', sent: [request(1, { 'content-length': 3 }, 0), data(1, 'xy', 1)], code: 1 },
-    { name: 'a length that is none', sent: [request(1, { 'content-length': 'x' })], code: 1 },
+    { name: 'an invalid content-length', sent: [request(1, { 'content-length': 'x' })], code: 1 },
     {
       name: 'more than its window',
       sent: [request(1, { 'x-held': 1 }, 0), times(9, data(1, new Uint8Array(16_384)))],
@@ -211,15 +215,15 @@ describe('what is wrong with one stream', () => {
       sent: [request(1, { ':path': '/held' }), frame(windowUpdate, 0, 1, numbers(2 ** 31 - 1))],
       code: 3,
     },
-  ])('resets it, and harms no other: $name', async ({ sent, code }) => {
+  ])('resets only that stream: $name', async ({ sent, code }) => {
     client.send(...sent, request(5));
-    await isAnswered(5);
+    await awaitResponse(5);
     expect(client.resets).toEqual({ 1: code });
     expect(client.farewells).toEqual([]);
     expect(streams.filter((stream) => stream.headers[':path'] !== '/').every(({ isClosed }) => isClosed)).toBe(true);
   });
 
-  it('is answered where headers are too large, or the method is not for us', async () => {
+  it('gets an error response for oversized headers or an unsupported method', async () => {
     const large = Array.from({ length: 30 }, () => 'x'.repeat(3000));
     const { bytes } = new HeaderBlock({ ...ordinary, large });
     const parts = Array.from({ length: 6 }, (_, index) => bytes.subarray(index * 15_000, (index + 1) * 15_000));
@@ -239,7 +243,7 @@ describe('what is wrong with one stream', () => {
     await expect.poll(() => client.farewells).toEqual([errorCodes.enhanceYourCalm]);
   });
 
-  it('is refused when there are too many', async () => {
+  it('is raised for streams above the limit', async () => {
     const ids = Array.from({ length: limits.streamsPerSessionCountMax + 2 }, (_, index) => 2 * index + 1);
     client.send(...ids.map((id) => request(id, { ':path': '/held' })));
     await settled();
@@ -248,55 +252,55 @@ describe('what is wrong with one stream', () => {
   });
 });
 
-describe('windows of the peer', () => {
-  it('hold an answer up, however they open and close', async () => {
+describe('send windows', () => {
+  it('block a response, however they grow and shrink', async () => {
     client.send(setting(settingNames.initialWindowSize, 0), request(1));
     await settled();
     expect([client.of(headers, 1).length, client.body(1).toString()]).toEqual([1, '']);
     client.send(frame(windowUpdate, 0, 1, numbers(2)));
     await settled();
-    // A window that is taken back may be left below zero.
+    // A reduced window may become negative.
     client.send(setting(settingNames.initialWindowSize, 3), setting(settingNames.initialWindowSize, 0));
     await settled();
     const soFar = client.body(1).toString();
     expect('done'.startsWith(soFar)).toBe(true);
     client.send(frame(windowUpdate, 0, 1, numbers(4)));
-    await isAnswered(1);
+    await awaitResponse(1);
     expect(client.body(1).toString()).toBe('done');
   });
 
-  it('may be taken back while the one of the connection holds an answer up', async () => {
+  it('may shrink while the connection window blocks a response', async () => {
     client.send(setting(settingNames.initialWindowSize, 1_000_000), request(1, { ':path': '/held' }));
     await expect.poll(() => streams.length).toBe(1);
-    answer(streams[0]!, 'x'.repeat(100_000));
+    respond(streams[0]!, 'x'.repeat(100_000));
     await expect.poll(() => client.body(1).length).toBe(65_535);
     client.send(setting(settingNames.initialWindowSize, 10), frame(windowUpdate, 0, 0, numbers(200_000)));
     await settled();
     expect(client.body(1).length).toBe(65_535);
     client.send(frame(windowUpdate, 0, 1, numbers(100_000)));
-    await isAnswered(1);
+    await awaitResponse(1);
     expect(client.body(1).length).toBe(100_000);
   });
 
-  it('of the connection are shared by all streams in turn', async () => {
+  it('of the connection are shared round-robin', async () => {
     client.send(setting(settingNames.initialWindowSize, 1_000_000));
     client.send(request(1, { ':path': '/held' }), request(3, { ':path': '/held' }));
     await expect.poll(() => streams.map(({ state }) => state)).toEqual(['complete', 'complete']);
-    for (const stream of streams) answer(stream, 'x'.repeat(100_000));
+    for (const stream of streams) respond(stream, 'x'.repeat(100_000));
     await expect.poll(() => client.body(1).length + client.body(3).length).toBe(65_535);
     expect(Math.abs(client.body(1).length - client.body(3).length)).toBeLessThanOrEqual(16_384);
     client.send(frame(windowUpdate, 0, 0, numbers(200_000)));
-    await Promise.all([isAnswered(1), isAnswered(3)]);
+    await Promise.all([awaitResponse(1), awaitResponse(3)]);
     expect([client.body(1).length, client.body(3).length]).toEqual([100_000, 100_000]);
   });
 });
 
-describe('our windows', () => {
+describe('receive windows', () => {
   const block = new Uint8Array(16_384);
   const granted = (streamId: number) =>
     client.of(windowUpdate, streamId).reduce((sum, { payload }) => sum + payload.readUInt32BE(0), 0);
 
-  it('open as bytes are taken, and wider once a stream has earned it, as far as the budget goes', async () => {
+  it('reopen as bytes are consumed, and grow for a busy stream within the budget', async () => {
     const upload = async (streamId: number) => {
       client.send(request(streamId, {}, 0));
       const bytes = limits.windowGrowthThresholdBytes + limits.streamWindowBytes;
@@ -309,16 +313,16 @@ describe('our windows', () => {
     };
     const extra = limits.wideStreamWindowBytes - limits.streamWindowBytes;
     const widened = [await upload(1), await upload(3), await upload(5)].map((bytes) => bytes > extra);
-    // The budget has room for two.
+    // The budget covers two enlarged windows.
     expect(widened.filter(Boolean).length).toBe(2);
     expect(budget.takenBytes).toBe(2 * extra);
     client.socket.destroy();
     await expect.poll(() => budget.takenBytes).toBe(0);
   });
 
-  it('stay closed while bytes are held', async () => {
+  it('stay closed while bytes are unconsumed', async () => {
     client.send(request(1, { 'x-held': 1 }, 0), times(4, data(1, block)), request(3, {}, 0), data(3, 'x', endStream));
-    await isAnswered(3);
+    await awaitResponse(3);
     expect(granted(1)).toBe(0);
     streams[0]!.taken(4 * block.length);
     await expect.poll(() => granted(1)).toBe(4 * block.length);
@@ -326,7 +330,7 @@ describe('our windows', () => {
 });
 
 describe('a stream that is reset', () => {
-  it('ends at once, and what the peer has still sent for it is ignored', async () => {
+  it('ends immediately, and late frames for it are ignored', async () => {
     client.send(request(1, { ':path': '/held' }, 0));
     await expect.poll(() => streams.length).toBe(1);
     let sent = false;
@@ -336,7 +340,7 @@ describe('a stream that is reset', () => {
     });
     streams[0]!.reset(errorCodes.cancel);
     client.send(data(1, 'x'), request(1, { ':path': '/held' }), request(3));
-    await isAnswered(3);
+    await awaitResponse(3);
     expect([client.resets, client.farewells, streams[0]!.state]).toEqual([{ 1: errorCodes.cancel }, [], 'closed']);
     expect(sent).toBe(true);
   });
@@ -344,27 +348,27 @@ describe('a stream that is reset', () => {
   it.each([
     { name: 'by the peer', type: resetStream, value: errorCodes.cancel },
     { name: 'because the peer breaks a rule', type: windowUpdate, value: 2 ** 31 - 1 },
-  ])('$name harms no other, but after many the peer is to open another connection', async ({ type, value }) => {
+  ])('$name harms no other stream, but many resets drain the connection', async ({ type, value }) => {
     client.send(request(1, { ':path': '/held' }));
     for (let id = 3; id < 2 * limits.streamResetsCountMax + 3; id += 2) {
       client.send(request(id, { ':path': '/held' }), frame(type, 0, id, numbers(value)));
     }
     await expect.poll(() => client.farewells).toEqual([errorCodes.noError]);
-    answer(streams[0]!, 'late');
-    await isAnswered(1);
+    respond(streams[0]!, 'late');
+    await awaitResponse(1);
     expect(client.body(1).toString()).toBe('late');
   });
 });
 
-it('does not mind how many uploads the peer ends that were answered early', async () => {
+it('does not count resets of uploads that got an early response', async () => {
   const batch = 100;
   while (streams.length < limits.streamResetsCountMax) {
     const ids = Array.from({ length: batch }, (_, index) => 2 * (streams.length + index) + 1);
     const expected = streams.length + batch;
     client.send(...ids.map((id) => request(id, { ':path': '/held' }, 0)));
     await expect.poll(() => streams.length).toBe(expected);
-    for (const stream of streams.slice(-batch)) answer(stream, 'early');
-    await Promise.all(ids.map(isAnswered));
+    for (const stream of streams.slice(-batch)) respond(stream, 'early');
+    await Promise.all(ids.map(awaitResponse));
     client.send(...ids.map((id) => frame(resetStream, 0, id, numbers(errorCodes.noError))));
   }
   await settled();
@@ -372,24 +376,24 @@ it('does not mind how many uploads the peer ends that were answered early', asyn
 });
 
 describe('draining', () => {
-  it('takes what was on its way, refuses the rest, and ends after the last answer', async () => {
+  it('accepts streams in flight, refuses later ones, and ends after the last response', async () => {
     client.send(request(1, { ':path': '/held' }));
     await settled();
     sessions[0]!.drain();
     await expect.poll(() => client.of(frameTypes.goAway).length).toBe(1);
     expect(client.of(frameTypes.goAway)[0]!.payload.readUInt32BE(0)).toBe(2 ** 31 - 1);
     client.send(request(3));
-    await isAnswered(3);
+    await awaitResponse(3);
     client.send(frame(ping, frameFlags.ack, 0, new Uint8Array(8)), request(5));
     await expect.poll(() => client.resets).toEqual({ 5: errorCodes.refusedStream });
     expect(client.of(frameTypes.goAway)[1]!.payload.readUInt32BE(0)).toBe(3);
     expect(client.hasEnded).toBe(false);
-    answer(streams[0]!, 'last');
+    respond(streams[0]!, 'last');
     await expect.poll(() => client.hasEnded).toBe(true);
     expect(client.body(1).toString()).toBe('last');
   });
 
-  it('leaves a slow peer the time to receive the last answer', async () => {
+  it('gives a slow peer time to receive the last response', async () => {
     client.send(request(1, { ':path': '/held' }));
     await settled();
     sessions[0]!.drain();
@@ -397,7 +401,7 @@ describe('draining', () => {
     await expect.poll(() => client.of(frameTypes.goAway).length).toBe(2);
     client.socket.pause();
     const { socket } = streams[0]!;
-    answer(streams[0]!, 'last');
+    respond(streams[0]!, 'last');
     await expect.poll(() => socket.writableFinished).toBe(true);
     clock.advance(limits.lastWordsMillisecondsMax);
     expect(socket.destroyed).toBe(false);
@@ -410,7 +414,7 @@ describe('draining', () => {
     expect(socket.destroyed).toBe(true);
   });
 
-  it('does not wait long for a peer that does not answer', async () => {
+  it('does not wait long for an unresponsive peer', async () => {
     await settled();
     sessions[0]!.drain();
     clock.advance(limits.goAwayMillisecondsMax);
@@ -421,14 +425,14 @@ describe('draining', () => {
 describe('silence', () => {
   const wait = () => clock.advance(limits.silentSessionMilliseconds);
 
-  it('ends a connection that nobody uses', async () => {
+  it('ends an idle connection', async () => {
     await settled();
     wait();
     wait();
     await expect.poll(() => client.farewells).toEqual([errorCodes.noError]);
   });
 
-  it('ends a connection with open streams only if its peer does not even answer', async () => {
+  it('ends a connection with open streams only if the peer ignores a PING', async () => {
     client.send(request(1, { ':path': '/held' }));
     await settled();
     wait();
@@ -451,7 +455,7 @@ describe('silence', () => {
 describe('containment', () => {
   it('resets the stream whose listener throws, and no other', async () => {
     client.send(request(1, { ':path': '/throws' }, 0), request(3, {}, 0), data(1, 'x'), data(3, 'y', endStream));
-    await isAnswered(3);
+    await awaitResponse(3);
     expect(client.resets).toEqual({ 1: errorCodes.internalError });
     expect(exceptions.splice(0)).toMatchObject([{ message: 'a defect' }]);
   });
@@ -467,12 +471,12 @@ describe('containment', () => {
     for (const other of others) other.socket.destroy();
     await expect.poll(() => streams.filter(({ isClosed }) => isClosed).length).toBe(streamsCountMax);
     client.send(request(7));
-    await isAnswered(7);
+    await awaitResponse(7);
   });
 
-  it('resets streams that wait for the peer in vain, though the connection is in use', async () => {
+  it('resets stalled streams although the connection is in use', async () => {
     client.send(setting(settingNames.initialWindowSize, 2));
-    // The peer takes no response; does not end its request; waits for a response; takes its response slowly.
+    // The peer does not read the response; does not end its request; waits for a response; reads slowly.
     client.send(request(1), request(3, { ':path': '/held' }, 0), request(5, { ':path': '/held' }), request(7));
     await settled();
     streams[1]!.respond(head, true);

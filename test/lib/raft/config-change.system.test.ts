@@ -1,4 +1,4 @@
-// Changes of members against published tables.
+// Configuration changes against published test tables.
 
 import { expect, it } from 'vitest';
 import {
@@ -23,7 +23,7 @@ describeWith(
   },
 );
 
-/** The words of the tables for our refusals. */
+/** The tables' messages for each refusal. */
 const words: Record<ConfigRefusal, Record<string, string>> = {
   already_joint: {
     simple: "can't apply simple config change in joint config",
@@ -52,7 +52,7 @@ function replay({ cases }: DataDrivenFile): void {
       return;
     }
     configuration = changed.configuration;
-    // Ours are always left automatically; the tables have it as an option.
+    // Cairn always leaves a joint configuration automatically; in the tables that is optional.
     automatic = args.get('autoleave')?.[0] === 'true';
     followConfiguration(progress, configuration, lastIndex);
     expect(show(configuration, progress, automatic), name).toEqual(want);

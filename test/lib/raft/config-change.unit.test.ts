@@ -16,7 +16,7 @@ import {
 import { itRandom } from '../../support/it-random.js';
 import { changes } from './member-changes.js';
 
-describe('a change of members', () => {
+describe('a configuration change', () => {
   const cases: { name: string; change: string; want: Partial<Configuration> }[] = [
     { name: 'adds a voter', change: 'v4', want: { voters: [1, 2, 3, 4] } },
     { name: 'adds a learner', change: 'l4', want: { voters: [1, 2, 3], learners: [4] } },
@@ -39,7 +39,7 @@ describe('a change of members', () => {
     expect(applyConfigChange(votersOnly([1]), { changes: [], context: '' }).refused).toBe('not_joint');
   });
 
-  itRandom('keeps its rules for any change', 200, (random) => {
+  itRandom('preserves the invariants for any change', 200, (random) => {
     let configuration = votersOnly([1, 2, 3]);
     for (let step = 0; step < 8; step++) {
       const count = isJoint(configuration) ? 0 : random.between(1, 4);
@@ -59,7 +59,7 @@ describe('a change of members', () => {
     }
   });
 
-  it('is read back from its bytes', () => {
+  it('round-trips through its encoding', () => {
     const change = { changes: changes('v4 l1 r2 u3'), context: 'an address' };
     expect(decodeConfigChange(encodeConfigChange(change))).toEqual(change);
   });
@@ -71,7 +71,7 @@ describe('a change of members', () => {
     '{"changes":[["king",1]],"context":""}',
     '{"changes":[["voter",1.5]],"context":""}',
     '{"changes":[]}',
-  ])('is not made of %j', (text) => {
+  ])('cannot be decoded from %j', (text) => {
     let code: string | undefined;
     try {
       decodeConfigChange(new TextEncoder().encode(text));

@@ -13,7 +13,7 @@ function settledGroup() {
   return { group, term, lastIndex };
 }
 
-it('finds a follower that has committed more than its leader has', () => {
+it('detects a follower that has committed more than its leader has', () => {
   const { group, term, lastIndex } = settledGroup();
   const response = {
     type: 'append-response',
@@ -29,7 +29,7 @@ it('finds a follower that has committed more than its leader has', () => {
   expect(group.core(1).contradicts({ ...response, index: lastIndex + 1, term: term - 1 })).toBe(false);
 });
 
-it('finds a leader whose entry has another term than the committed one', () => {
+it('detects a leader whose entry conflicts with a committed one', () => {
   const { group, term, lastIndex } = settledGroup();
   const append = (prevIndex: number, prevTerm: number, leaderTerm = term + 1): Message => ({
     ...{ type: 'append', from: 3, to: 2, term: leaderTerm, entries: [], commit: 0, prevIndex, prevTerm },

@@ -22,10 +22,10 @@ describe('proposals', () => {
     expect(all.size).toBe(0);
   });
 
-  it("are superseded when another leader's entry is applied in their place, and not before", () => {
+  it("are superseded only once another leader's entry is applied at their index", () => {
     const { all, add, outcomes } = proposals();
     add('old', 5, 2, 100);
-    // The old entry left this node's log; another node may still have it, lead, and commit it.
+    // The old entry was truncated here, but another node may still have it, become leader and commit it.
     add('new', 5, 4, 100);
     expect(outcomes.size).toBe(0);
     all.applied([entry(5, 2)], ['of the old one']);
@@ -33,7 +33,7 @@ describe('proposals', () => {
     expect(outcomes.get('new')).toEqual({ kind: 'superseded' });
   });
 
-  it('are unknown after their time, each by itself', () => {
+  it('become unknown at their own deadlines', () => {
     const { all, add, outcomes } = proposals();
     add('a', 5, 2, 10);
     add('b', 5, 3, 20);
@@ -43,7 +43,7 @@ describe('proposals', () => {
     expect(outcomes.get('b')).toMatchObject({ kind: 'applied' });
   });
 
-  it('are unknown when a snapshot takes their place, and when everything stops', () => {
+  it('become unknown when a snapshot covers them, or on stop', () => {
     const { all, add, outcomes } = proposals();
     add('a', 5, 2, 10);
     add('b', 6, 2, 10);

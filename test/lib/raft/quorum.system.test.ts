@@ -13,13 +13,13 @@ describeWith(
   (directory) => {
     for (const file of readDataDriven(directory)) {
       it(file.name, () => {
-        for (const test of file.cases) expect(answer(test), test.name).toBe(test.want.at(-1));
+        for (const test of file.cases) expect(evaluate(test), test.name).toBe(test.want.at(-1));
       });
     }
   },
 );
 
-function answer({ command, args }: DataDrivenCase): string {
+function evaluate({ command, args }: DataDrivenCase): string {
   const ids = (name: string) => (args.get(name) ?? []).filter((id) => id !== 'zero').map(Number);
   const [voters, outgoing] = [ids('cfg'), ids('cfgj')];
   const configuration = { ...votersOnly(voters), outgoing: votersOnly(outgoing).voters };

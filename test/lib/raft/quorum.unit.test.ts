@@ -6,7 +6,7 @@ import { itRandom } from '../../support/it-random.js';
 
 describe('majorities', () => {
   const indexes = [
-    { name: 'nobody decides everything', reached: [], want: Number.POSITIVE_INFINITY },
+    { name: 'an empty configuration agrees to everything', reached: [], want: Number.POSITIVE_INFINITY },
     { name: 'one voter is its own majority', reached: [7], want: 7 },
     { name: 'two voters must agree', reached: [7, 3], want: 3 },
     { name: 'two of three', reached: [7, 3, 5], want: 5 },

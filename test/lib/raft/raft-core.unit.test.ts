@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { RaftGroup } from '../../support/raft-group.js';
 
 describe('a group of three', () => {
-  it('elects, commits and tells the others', () => {
+  it('elects a leader, commits, and notifies the followers', () => {
     const group = new RaftGroup({ voters: [1, 2, 3] });
     group.elect(1);
     expect(group.take()).toEqual([
@@ -39,7 +39,7 @@ describe('a group of three', () => {
     for (const id of [1, 2, 3]) expect(group.node(id).commands).toEqual(['a', 'b']);
   });
 
-  it('goes on when the leader is gone, and the leader comes back as a follower', () => {
+  it('survives the loss of its leader, which returns as a follower', () => {
     const group = new RaftGroup({ voters: [1, 2, 3] });
     group.elect(1);
     group.propose(1, 'a');
@@ -56,7 +56,7 @@ describe('a group of three', () => {
     for (const id of [1, 2, 3]) expect(group.node(id).commands).toEqual(['a', 'b']);
   });
 
-  it('votes again soon when votes were split, without another election timeout', () => {
+  it('retries a split vote without a full election timeout', () => {
     const group = new RaftGroup({ voters: [1, 2, 3] });
     const without2 = ({ from, to }: { from: number; to: number }) => from === 2 || to === 2;
     for (const to of [1, 3]) group.core(to).step({ type: 'timeout-now', from: 2, to, term: 1 });
@@ -66,11 +66,11 @@ describe('a group of three', () => {
     expect([1, 3].filter((id) => group.core(id).status().role === 'leader')).toHaveLength(1);
   });
 
-  it('asks for no votes before others have let go of the leader', () => {
+  it("does not campaign before the other nodes' leader leases expire", () => {
     const group = new RaftGroup({ voters: [10, 20, 30] });
     group.elect(30);
     const without30 = ({ from, to }: { from: number; to: number }) => from === 30 || to === 30;
-    // The clock of the one is a moment ahead; by chance it waits no longer than it must.
+    // One node's clock is slightly ahead, and it draws the shortest timeout.
     for (let at = 0; at < 10; at++) group.tick(10);
     for (let at = 0; at < 9; at++) group.tick(20);
     group.settle(without30);
@@ -81,7 +81,7 @@ describe('a group of three', () => {
     expect(group.core(10).status().role).toBe('leader');
   });
 
-  it('takes in nobody who does not understand its entries, and raises no version while somebody comes', () => {
+  it('rejects a member with too old a version, and raises no version during a join', () => {
     const group = new RaftGroup({ voters: [1, 2, 3] });
     const comes = [{ type: 'learner', id: 4 }] as const;
     group.elect(1);
@@ -93,7 +93,7 @@ describe('a group of three', () => {
     expect(group.change(1, comes, 1).refused).toBeUndefined();
     expect(group.core(1).proposeVersion(1).refused).toBe('config_pending');
     group.settle();
-    // The newcomer has not said yet what it understands.
+    // The new member has not reported its version yet.
     expect(group.core(1).proposeVersion(1).refused).toBe('version');
   });
 

@@ -9,7 +9,7 @@ import { emptyLog, foundingGroup, recoverRaft } from '../../../src/lib/raft/reco
 
 type Done<T extends unknown[]> = (error?: CairnError, ...rest: T) => void;
 
-/** A driver over parts that do nothing until the test says so. */
+/** A driver whose dependencies complete only when the test says so. */
 function driverOf(voters: readonly number[]) {
   const writes: { batch: WriteBatch; done: Done<[]> }[] = [];
   const applies: {
@@ -69,7 +69,7 @@ function leading() {
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 describe('a driver', () => {
-  it('tells who proposed what became of it, when it is applied', () => {
+  it('reports the outcome of a proposal when it is applied', () => {
     const { driver, work } = leading();
     const outcomes: ProposalOutcome<string>[] = [];
     driver.propose(bytes('a'), 0, (outcome) => outcomes.push(outcome));
@@ -78,22 +78,22 @@ describe('a driver', () => {
     expect(outcomes).toEqual([{ kind: 'applied', index: 3, result: 'did a' }]);
   });
 
-  it('tells it when it is certain, and lets reads wait until it can be seen', () => {
+  it('reports an outcome once it is certain, but holds reads until it is visible', () => {
     const { driver, writes, applies, work } = leading();
     work();
-    const told: string[] = [];
-    driver.propose(bytes('a'), 0, ({ kind }) => told.push(kind));
-    driver.changeMembers({ changes: [{ type: 'learner', id: 2 }], context: '' }, 1, () => told.push('changed'));
+    const events: string[] = [];
+    driver.propose(bytes('a'), 0, ({ kind }) => events.push(kind));
+    driver.changeMembers({ changes: [{ type: 'learner', id: 2 }], context: '' }, 1, () => events.push('changed'));
     while (writes.length > 0) writes.shift()!.done();
-    driver.read((outcome) => told.push(outcome));
+    driver.read((outcome) => events.push(outcome));
     applies[0]!.known(['did a']);
-    expect(told).toEqual(['applied']);
+    expect(events).toEqual(['applied']);
     applies.shift()!.done(undefined, ['did a']);
-    // A change of members is not in force before it is applied, and reads look at all that was committed.
+    // A configuration change takes effect only when applied, and reads wait for everything committed.
     applies[0]!.known(['']);
-    expect(told).toEqual(['applied']);
+    expect(events).toEqual(['applied']);
     work();
-    expect(told.sort()).toEqual(['applied', 'changed', 'ready']);
+    expect(events.sort()).toEqual(['applied', 'changed', 'ready']);
   });
 
   it('lets reads wait for what was committed before them', () => {
@@ -108,14 +108,14 @@ describe('a driver', () => {
     expect(outcomes).toEqual(['ready']);
   });
 
-  it('refuses more than it may hold', () => {
+  it('refuses requests above its limit', () => {
     const { driver } = leading();
     const outcomes: unknown[] = [];
     for (let at = 0; at < 4; at++) driver.propose(bytes('a'), 0, (outcome) => outcomes.push(outcome));
     expect(outcomes).toEqual([{ kind: 'refused', reason: 'overloaded', leader: 1 }]);
   });
 
-  it('gives up after a time, and does not claim to know', () => {
+  it('times out with an unknown outcome', () => {
     const { driver, tick } = driverOf([1, 2, 3]);
     const outcomes: unknown[] = [];
     driver.read((outcome) => outcomes.push(outcome));
@@ -124,7 +124,7 @@ describe('a driver', () => {
     expect(outcomes).toEqual([{ kind: 'refused', reason: 'not_leader', leader: 0 }, 'unavailable']);
   });
 
-  it('stops when a write fails: what is durable only a restart can tell', () => {
+  it('stops when a write fails', () => {
     const { driver, writes, failures, tick } = leading();
     const outcomes: unknown[] = [];
     driver.propose(bytes('a'), 0, (outcome) => outcomes.push(outcome));
@@ -139,7 +139,7 @@ describe('a driver', () => {
     expect(writes).toEqual([]);
   });
 
-  it('lets the disk forget what is durable in the applied state', () => {
+  it('compacts entries that are durable in the applied state', () => {
     const { driver, forgotten, work } = leading();
     for (let at = 0; at < 20; at++) {
       driver.propose(bytes('some text'), 0, () => {});
@@ -156,7 +156,7 @@ describe('a snapshot that is offered', () => {
     return { type: 'snapshot', from: 2, to: 1, term: 5, snapshot };
   };
 
-  it('is fetched once, installed before the log is told, and then acknowledged', () => {
+  it('is fetched once, installed before the log records it, and then acknowledged', () => {
     const { driver, writes, installs, fetches, sent } = driverOf([1, 2, 3]);
     driver.receive(offer(9));
     driver.receive(offer(9));
@@ -172,7 +172,7 @@ describe('a snapshot that is offered', () => {
     expect(driver.status()).toMatchObject({ applied: 9, firstIndex: 10 });
   });
 
-  it('is fetched again when that failed, and thrown away when it is no longer of use', () => {
+  it('is fetched again after a failure, and discarded when obsolete', () => {
     const { driver, fetches, installs, discarded } = driverOf([1, 2, 3]);
     driver.receive(offer(9));
     fetches[0]!.done(new CairnError('unavailable', 'gone'));

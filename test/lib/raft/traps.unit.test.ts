@@ -1,4 +1,4 @@
-// Mistakes that other implementations have made, each as a small story. In every one the group goes on as if nothing were.
+// Scenarios for known pitfalls of Raft implementations. The group must handle each correctly.
 
 import { describe, expect, it } from 'vitest';
 import type { Message } from '../../../src/lib/raft/message.js';
@@ -14,7 +14,7 @@ const of =
 const leaders = (group: RaftGroup) => [...group.nodes.keys()].filter((id) => group.core(id).status().role === 'leader');
 
 describe('heartbeats', () => {
-  it('go the one way that everything goes: an old leader hears of the new term from the answer to one', () => {
+  it('are stepped like any message: a stale leader learns the new term from the response', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.tickAll(5, of(1));
@@ -29,7 +29,7 @@ describe('heartbeats', () => {
     expect(group.core(1).status()).toMatchObject({ role: 'follower', term: 3 });
   });
 
-  it('make a candidate of the same term a follower, and nothing of its candidacy stays', () => {
+  it('turn a candidate of the same term into a follower, with no candidate state left', () => {
     const group = new RaftGroup(three);
     group.node(3).core.step({ type: 'timeout-now', from: 1, to: 3, term: 1 });
     group.settle(of(3));
@@ -59,7 +59,7 @@ describe('a follower whose disk is an old copy', () => {
   it.each([
     { name: 'while nothing is proposed', later: [] },
     { name: 'with the next entry', later: ['c'] },
-  ])('gets the entries again that it had acknowledged, $name', ({ later }) => {
+  ])('is resent the entries that it had acknowledged, $name', ({ later }) => {
     const group = new RaftGroup(three);
     group.elect(1);
     const node = group.node(3);
@@ -76,7 +76,7 @@ describe('a follower whose disk is an old copy', () => {
 });
 
 describe('a transfer of leadership', () => {
-  it('is over when the leader is no longer one: the next term takes proposals', () => {
+  it('ends when the leader steps down, so the next term accepts proposals', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     expect(group.core(1).transferLeadership(2)).toBe(true);
@@ -103,7 +103,7 @@ describe('a transfer of leadership', () => {
     expect(group.propose(1, 'b').refused).toBeUndefined();
   });
 
-  it('happens at once, without waiting for a timeout and past the lease', () => {
+  it('happens immediately, despite election timeouts and the leader lease', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.propose(1, 'a');
@@ -121,7 +121,7 @@ describe('a snapshot', () => {
     group.settle();
     for (const text of ['x', 'y', 'z']) group.propose(1, text);
     group.settle(({ from }) => from === 1);
-    // Node 1 has three entries that nobody else has. The others go on without it, and compact.
+    // Only node 1 has these three entries. The others continue without it, and compact.
     group.tickAll(25, of(1));
     const leader = leaders(group).find((id) => id !== 1)!;
     group.propose(leader, 'a');
@@ -139,7 +139,7 @@ describe('a snapshot', () => {
     expect(group.node(1).commands).toEqual(['a', 'b']);
   });
 
-  it('leaves nothing of such a log after a restart either, when the log was not told before it', () => {
+  it('replaces such a log after a restart too, if the log had not recorded it', () => {
     const log = emptyLog(foundingGroup([1, 2, 3], 0));
     const entry = (index: number, term: number) =>
       ({ index, term, kind: 'command', version: 0, data: new Uint8Array(0) }) as const;
@@ -151,7 +151,7 @@ describe('a snapshot', () => {
     expect(start.hardState).toEqual({ term: 3, vote: 0, commit: 3 });
   });
 
-  it('of what the log has already keeps the log, whose newer entries were promised', () => {
+  it('that the log already covers keeps the log, whose newer entries were acknowledged', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     for (const text of ['a', 'b']) group.propose(1, text);
@@ -183,12 +183,12 @@ describe('a snapshot', () => {
       ).toBe('snapshot');
       group.propose(1, 'd');
       group.settle(isOffer);
-      // What follows the snapshot is kept, unless there is too much of it.
+      // The entries after the snapshot are pinned, up to a limit.
       expect(group.core(1).compact(6, 0, 1000)).toEqual({ index: 5, term: 2 });
       for (let tick = 0; tick < 25; tick++) {
         group.propose(1, 'e');
         group.tickAll(1, isOffer);
-        // Also between a check for a quorum and the next answers.
+        // Also between a CheckQuorum and the next responses.
         group.tick(1);
         expect(group.core(1).compact(group.node(1).group.index, 0, 1_000_000)).toBeUndefined();
       }
@@ -218,7 +218,7 @@ describe('a snapshot', () => {
 });
 
 describe('a disk', () => {
-  it('that hangs takes its leader out of office: its heart would beat on', () => {
+  it('that hangs makes its leader step down, although heartbeats would continue', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.node(1).isDiskHeld = true;
@@ -260,7 +260,7 @@ describe('a disk', () => {
     expect(group.core(1).status().commit).toBe(3);
   });
 
-  it('has term, vote and entries in one batch, and no answer leaves before', () => {
+  it('gets term, vote and entries in one batch, before any response is sent', () => {
     const group = new RaftGroup(three);
     group.node(2).isDiskHeld = true;
     group.core(2).step({ type: 'vote', from: 1, to: 2, term: 2, pre: false, transfer: true, lastIndex: 1, lastTerm: 1, commit: 1, commitTerm: 1 });
@@ -273,7 +273,7 @@ describe('a disk', () => {
     expect(group.messages.map(({ type }) => type)).toEqual(['vote-response', 'append-response']);
   }); // biome-ignore format: messages
 
-  it('that has lost what it promised is refused: the node needs a new id', () => {
+  it('that has lost acknowledged entries is refused: the node needs a new id', () => {
     const log = emptyLog(foundingGroup([1, 2, 3], 0));
     const lost = { ...log, hardState: { term: 2, vote: 1, commit: 5 } };
     expect(() => recoverRaft(lost, foundingGroup([1, 2, 3], 0))).toThrowError(
@@ -302,7 +302,7 @@ describe('pre-vote', () => {
     group.elect(1);
     group.propose(1, 'a');
     group.settle(of(3));
-    // Node 3 gets into a newer term by itself; only 2 has what was committed; 1 is gone.
+    // Node 3 reaches a newer term alone; only 2 has the committed entries; 1 is down.
     group.core(3).step({ type: 'timeout-now', from: 1, to: 3, term: 2 });
     group.settle(of(1));
     expect(group.core(3).status().term).toBeGreaterThan(group.core(2).status().term - 1);
@@ -313,11 +313,11 @@ describe('pre-vote', () => {
 });
 
 describe('reads', () => {
-  it('wait for the first commit of the term: before, the leader does not know what is committed', () => {
+  it("wait for the leader's first commit of its term", () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.propose(1, 'a');
-    // Committed by 1 with 2, who does not know it yet; then 2 leads.
+    // Node 1 commits with 2, which does not know that yet. Then 2 becomes leader.
     group.settle(
       ({ to, type, commit }: Message & { commit?: number }) => to === 3 || (type === 'append' && commit === 3),
     );
@@ -334,7 +334,7 @@ describe('reads', () => {
     expect(group.node(2).commands).toEqual(['a']);
   });
 
-  it('are not answered by a leader that no quorum hears', () => {
+  it('are not served by a leader without a quorum', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.core(1).readIndex(7);
@@ -344,7 +344,7 @@ describe('reads', () => {
     expect(group.node(1).reads).toEqual([{ context: 7, index: undefined }]);
   });
 
-  it('of many share a round of questions, and one that comes during a round waits for the next', () => {
+  it('share a heartbeat round, and one that arrives during a round waits for the next', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.take();
@@ -359,8 +359,8 @@ describe('reads', () => {
   });
 });
 
-describe('a change of members', () => {
-  it('is in force when it is applied, and the next is refused until then', () => {
+describe('a configuration change', () => {
+  it('takes effect when applied, and the next is refused until then', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.join(4);
@@ -376,7 +376,7 @@ describe('a change of members', () => {
     expect(group.change(1, [{ type: 'remove', id: 3 }]).refused).toBeUndefined();
   });
 
-  it('that is committed and not applied keeps a node from standing: it does not know whose votes count', () => {
+  it('that is committed but not applied keeps a node from campaigning', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.node(2).isApplyHeld = true;
@@ -390,7 +390,7 @@ describe('a change of members', () => {
     expect(leaders(group)).toHaveLength(1);
   });
 
-  it('is remembered with the entries behind it: a log with the next one knows that this one is committed', () => {
+  it('is durably known to be committed by any log that holds the next one', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.change(1, [{ type: 'learner', id: 3 }]);
@@ -402,7 +402,7 @@ describe('a change of members', () => {
     expect(hardState.commit).toBeGreaterThanOrEqual(3);
   });
 
-  it('is learned of in an election by the only node that can win it', () => {
+  it('reaches the only electable node through vote messages', () => {
     // 1 leads 1, 2, 3 and makes 4 a voter in place of 3. 4 has the longest log; only 3 knows that the change is committed.
     const group = new RaftGroup(three);
     group.join(4);
@@ -426,13 +426,13 @@ describe('a change of members', () => {
     if (more?.type === 'append') group.core(4).step({ ...more, commit: 3 });
     group.settle(of(1));
     expect(group.core(4).status().commit).toBe(3);
-    // 1 is gone, 2 comes back: of 2, 3 and 4, who knows of the change cannot win, and who can win did not know.
+    // 1 is down and 2 returns. The node that knows of the change cannot win, and the one that can win does not know.
     group.tickAll(80, of(1));
     const [leader] = leaders(group).filter((id) => id !== 1);
     expect(leader).toBe(4);
   });
 
-  it('that removes the leader lets it go once the others know', () => {
+  it('that removes the leader makes it step down after notifying the others', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.change(1, [{ type: 'remove', id: 1 }]);
@@ -446,7 +446,7 @@ describe('a change of members', () => {
 });
 
 describe('flow control', () => {
-  it('bounds the messages on their way to a member, and goes on when they are lost', () => {
+  it('bounds the messages in flight, and recovers when they are lost', () => {
     const group = new RaftGroup({ ...three, limits: { inflightMessagesMax: 4, messageBytesMax: 40 } });
     group.elect(1);
     for (let at = 0; at < 20; at++) group.propose(1, `${at}`);
@@ -457,7 +457,7 @@ describe('flow control', () => {
     expect(group.node(2).commands).toHaveLength(20);
   });
 
-  it('does not wait for what was compacted on its way', () => {
+  it('does not wait for in-flight entries that have been compacted', () => {
     const group = new RaftGroup({ ...three, limits: { inflightMessagesMax: 2, messageBytesMax: 40 } });
     group.elect(1);
     for (let at = 0; at < 10; at++) group.propose(1, `${at}`);
@@ -489,7 +489,7 @@ describe('flow control', () => {
 });
 
 describe('an old message', () => {
-  it('with fewer entries cuts nothing off', () => {
+  it('with fewer entries does not truncate the log', () => {
     const group = new RaftGroup(three);
     group.elect(1);
     group.propose(1, 'a');
@@ -502,7 +502,7 @@ describe('an old message', () => {
     expect(group.core(2).status().lastIndex).toBe(4);
   });
 
-  it('commits only what it has shown to be shared', () => {
+  it('commits only the entries that it proves to match', () => {
     const group = new RaftGroup(three);
     const entry = (index: number, term: number) =>
       ({ index, term, kind: 'command', version: 0, data: new Uint8Array(0) }) as const;

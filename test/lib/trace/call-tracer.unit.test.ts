@@ -1,4 +1,4 @@
-// Which spans there are, and what stands below what.
+// Which spans are recorded, and how they nest.
 
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -19,8 +19,8 @@ function tracing(sampling: Sampling = { followsCaller: true, share: 1 }) {
   const record = (span: FinishedSpan) => spans.push(span);
   const tracer = new CallTracer({ clock: systemClock, random: seededRandom(1), sampling, record });
   const nextId = tracer.callIds(() => 'untraced');
-  /** Answers a call that does this. */
-  const answer = async (headers: Parameters<typeof tracer.receive>[0], work: () => unknown, code = 'ok') => {
+  /** Serves a call that runs `work`. */
+  const serve = async (headers: Parameters<typeof tracer.receive>[0], work: () => unknown, code = 'ok') => {
     const id = await tracer.receive(headers, async () => {
       const name = nextId();
       await setImmediate();
@@ -30,11 +30,11 @@ function tracing(sampling: Sampling = { followsCaller: true, share: 1 }) {
     tracer.answered({ ...about, id, method: 'Service/Method', code });
     return id;
   };
-  return { tracer, spans, answer };
+  return { tracer, spans, serve };
 }
 
-it('puts a call below its caller, and what the call waits for below it', async () => {
-  const { tracer, spans, answer } = tracing();
+it('nests a call under its caller, and its waits under the call', async () => {
+  const { tracer, spans, serve } = tracing();
   let sent: Readonly<Record<string, string>> | undefined;
   const ask = traced(tracer, 'metadata get', async (key: string) => key);
   const fail = traced(tracer, 'metadata txn', async () => {
@@ -48,7 +48,7 @@ it('puts a call below its caller, and what the call waits for below it', async (
     span?.end();
     span?.end(new Error('too late'));
   };
-  const id = await answer(asked(), work, 'internal');
+  const id = await serve(asked(), work, 'internal');
   const call = spans.at(-1)!;
   expect(call).toMatchObject({ name: 'Service/Method', parentSpanId: callerId, kind: 'SERVER', failure: 'internal' });
   expect(id).toBe(`${traceId}-${call.spanId}`);
@@ -62,38 +62,38 @@ it('puts a call below its caller, and what the call waits for below it', async (
   for (const { start, end } of spans) expect(end).toBeGreaterThanOrEqual(start);
 });
 
-it('keeps calls apart that are answered at the same time', async () => {
-  const { tracer, spans, answer } = tracing();
+it('keeps concurrent calls apart', async () => {
+  const { tracer, spans, serve } = tracing();
   const ask = traced(tracer, 'get', () => setImmediate());
-  await Promise.all([answer({}, ask), answer({ traceparent: 'nonsense' }, ask)]);
+  await Promise.all([serve({}, ask), serve({ traceparent: 'nonsense' }, ask)]);
   const [first, second] = spans.filter(({ name }) => name === 'get');
   expect(first!.traceId).not.toBe(second!.traceId);
   expect(spans.filter(({ parentSpanId }) => parentSpanId === '')).toHaveLength(2);
 });
 
-it('tells nothing of work in the background, nor of requests that are no part of a trace', async () => {
-  const { tracer, spans, answer } = tracing();
+it('records nothing for background work or untraced requests', async () => {
+  const { tracer, spans, serve } = tracing();
   const ask = traced(tracer, 'get', async () => {});
   await ask();
-  expect(await answer(undefined, ask)).toBe('untraced');
-  let goOn = () => {};
+  expect(await serve(undefined, ask)).toBe('untraced');
+  let resume = () => {};
   const isAnswered = new Promise<void>((resolve) => {
-    goOn = resolve;
+    resume = resolve;
   });
   let later: Promise<void> | undefined;
-  await answer({}, () => {
+  await serve({}, () => {
     later = isAnswered.then(ask);
   });
-  goOn();
+  resume();
   await later;
   expect(spans.map(({ name }) => name)).toEqual(['Service/Method']);
 });
 
-it('collects what the caller collects, or a share of all', async () => {
+it("follows the caller's sampling decision, or samples a fraction", async () => {
   const names = async (sampling: Sampling, flags: string) => {
-    const { tracer, spans, answer } = tracing(sampling);
+    const { tracer, spans, serve } = tracing(sampling);
     let sent = '';
-    await answer(asked(flags), () => {
+    await serve(asked(flags), () => {
       sent = tracer.begin('Other', 'host')!.headers.traceparent!.slice(-2);
     });
     return [spans.length, sent];
@@ -101,16 +101,16 @@ it('collects what the caller collects, or a share of all', async () => {
   expect(await names({ followsCaller: true, share: 1 }, '00')).toEqual([0, '00']);
   expect(await names({ followsCaller: true, share: 0 }, '01')).toEqual([1, '01']);
   expect(await names({ followsCaller: false, share: 0 }, '01')).toEqual([0, '00']);
-  const { spans, answer } = tracing({ followsCaller: true, share: 0.25 });
-  for (let i = 0; i < 400; i++) await answer({}, () => {});
+  const { spans, serve } = tracing({ followsCaller: true, share: 0.25 });
+  for (let i = 0; i < 400; i++) await serve({}, () => {});
   expect(spans.length).toBeGreaterThan(60);
   expect(spans.length).toBeLessThan(140);
 });
 
-it('leaves out what a call waits for after very much else', async () => {
-  const { tracer, spans, answer } = tracing();
+it('drops spans above the limit per call', async () => {
+  const { tracer, spans, serve } = tracing();
   const ask = traced(tracer, 'get', async () => {});
-  await answer({}, async () => {
+  await serve({}, async () => {
     for (let i = 0; i <= limits.spansPerCallCountMax; i++) await ask();
   });
   expect(spans).toHaveLength(limits.spansPerCallCountMax + 1);

@@ -13,26 +13,26 @@ const span: FinishedSpan = {
   ...{ attributes: { text: 'a', number: 3 }, failure: 'internal' },
 };
 
-const patience: readonly number[] = [limits.spansExportTimeoutMilliseconds, limits.lastSpansMilliseconds];
+const timeouts: readonly number[] = [limits.spansExportTimeoutMilliseconds, limits.lastSpansMilliseconds];
 
 let collector: TraceCollector;
-/** What was told of trouble: the code of the error, or how many spans were lost when it was over. */
-let told: (string | number)[];
+/** The reports of `onTrouble`: an error code, or on recovery the count of dropped spans. */
+let events: (string | number)[];
 let exporter: SpanExporter;
 
 function open(variables: Readonly<Record<string, string>> = {}): SpanExporter {
-  told = [];
+  events = [];
   exporter = new SpanExporter({
     settings: readTraceSettings({ ...collector.variables, ...variables })!,
     version: '1',
-    // Pauses are short. Answers may take as long as on a busy machine.
+    // Shorten the pauses, but allow responses as long as a busy machine needs.
     clock: {
       ...systemClock,
       after: (milliseconds, callback) =>
-        systemClock.after(patience.includes(milliseconds) ? 60_000 : milliseconds / 50, callback),
+        systemClock.after(timeouts.includes(milliseconds) ? 60_000 : milliseconds / 50, callback),
     },
     random: seededRandom(1),
-    onTrouble: (error, lost) => told.push(error?.code ?? lost),
+    onTrouble: (error, lost) => events.push(error?.code ?? lost),
   });
   return exporter;
 }
@@ -45,7 +45,7 @@ afterEach(async () => {
   collector.close();
 });
 
-it('sends a span as it is, with the headers that were asked for', async () => {
+it('sends a span unchanged, with the configured headers', async () => {
   open({ OTEL_EXPORTER_OTLP_HEADERS: 'key=secret', OTEL_EXPORTER_OTLP_COMPRESSION: 'gzip' }).add(span);
   await expect.poll(() => collector.spans).toHaveLength(1);
   const { traceId, spanId, parentSpanId, name, attributes } = span;
@@ -54,41 +54,41 @@ it('sends a span as it is, with the headers that were asked for', async () => {
     ...{ milliseconds: 1.25, isFailure: true, source: { 'service.name': 'cairn' } },
   });
   expect(collector.headers).toMatchObject({ key: 'secret', 'content-type': 'application/x-protobuf' });
-  expect(told).toEqual([]);
+  expect(events).toEqual([]);
 });
 
-it('asks again while the collector is overloaded, and says so once', async () => {
+it('retries while the collector is overloaded, and reports that once', async () => {
   collector.statuses.push(503, 429);
   open().add(span);
   await expect.poll(() => collector.spans).toHaveLength(1);
-  await expect.poll(() => told).toEqual(['unavailable', 0]);
+  await expect.poll(() => events).toEqual(['unavailable', 0]);
 });
 
-it('gives up what the collector refuses', async () => {
+it('drops spans that the collector rejects', async () => {
   collector.statuses.push(400);
   open().add(span);
-  await expect.poll(() => told).toEqual(['failed_precondition']);
+  await expect.poll(() => events).toEqual(['failed_precondition']);
   exporter.add({ ...span, name: 'later' });
   await expect.poll(() => collector.spans.map(({ name }) => name)).toEqual(['later']);
-  await expect.poll(() => told.at(-1)).toBe(1);
+  await expect.poll(() => events.at(-1)).toBe(1);
 });
 
-it('keeps a limited number while nobody takes them, and sends them some at a time', async () => {
+it('bounds the queue while the collector is down, then sends in batches', async () => {
   collector.statuses.push(503);
   open();
   const { spansWaitingCountMax: most, spansPerRequestCountMax: together } = limits;
   for (let i = 0; i < most + 5; i++) exporter.add(span);
   await expect.poll(() => collector.spans.length).toBe(most);
   expect(Math.max(...collector.counts)).toBe(together);
-  await expect.poll(() => told).toEqual(['unavailable', 5]);
+  await expect.poll(() => events).toEqual(['unavailable', 5]);
 });
 
-it('sends the last spans when it is closed, and does not wait for a collector that is gone', async () => {
+it('flushes on close, without waiting for an unreachable collector', async () => {
   open({ OTEL_BSP_SCHEDULE_DELAY: '99999999' }).add(span);
   await exporter.close();
   expect(collector.spans).toHaveLength(1);
   open({ OTEL_BSP_SCHEDULE_DELAY: '99999999' }).add(span);
   collector.close();
   await exporter.close();
-  expect(told).toEqual(['unavailable']);
+  expect(events).toEqual(['unavailable']);
 });

@@ -4,7 +4,7 @@ import { readTraceSettings, type Variables } from '../../../src/lib/trace/trace-
 const endpoint = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://collector:4318' };
 const read = (variables: Variables) => readTraceSettings({ ...endpoint, ...variables });
 
-it('wants traces only where an endpoint is named, and nobody says otherwise', () => {
+it('enables tracing only if an endpoint is set and tracing is not disabled', () => {
   expect(readTraceSettings({ OTEL_SERVICE_NAME: 'blobs' })).toBeUndefined();
   expect(readTraceSettings({ OTEL_EXPORTER_OTLP_ENDPOINT: '' })).toBeUndefined();
   expect(read({ OTEL_SDK_DISABLED: 'true' })).toBeUndefined();
@@ -12,12 +12,12 @@ it('wants traces only where an endpoint is named, and nobody says otherwise', ()
   expect(read({ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: '' })?.url.href).toBe('http://collector:4318/v1/traces');
 });
 
-it('sends traces to their own endpoint as it stands, and below one for everything', () => {
+it('uses a trace endpoint as it is, and appends a path to a general one', () => {
   expect(read({ OTEL_EXPORTER_OTLP_ENDPOINT: 'https://host/otlp/' })?.url.href).toBe('https://host/otlp/v1/traces');
   expect(read({ OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: 'http://other/x' })?.url.href).toBe('http://other/x');
 });
 
-it('reads what else is said, of traces first', () => {
+it('reads the other variables, preferring the trace-specific ones', () => {
   expect(
     read({
       OTEL_EXPORTER_OTLP_HEADERS: 'key=all',
@@ -32,7 +32,7 @@ it('reads what else is said, of traces first', () => {
   ).toMatchObject({
     headers: { key: 'a secret', more: '==' },
     isCompressed: true,
-    answerMilliseconds: 2000,
+    timeoutMilliseconds: 2000,
     delayMilliseconds: 5000,
     source: { 'service.name': 'blobs', zone: 'a' },
     sampling: { followsCaller: false, share: 0.25 },

@@ -11,7 +11,7 @@ import { type EtcdCluster, type EtcdMember, etcdProgram, startEtcd } from '../..
 import { describeWith } from '../../support/shared.js';
 import { silentUrl } from '../../support/silent-address.js';
 
-it('takes http and https endpoints alone', () => {
+it('accepts only http and https endpoints', () => {
   for (const endpoints of [[], ['127.0.0.1:2379'], ['ftp://127.0.0.1'], ['http://a', 'b']]) {
     expect(() => new EtcdKv({ endpoints, prefix: 'cairn/', clock: systemClock })).toThrow(
       expect.objectContaining({ code: 'invalid_argument' }),
@@ -32,7 +32,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     await cluster.stop();
   });
 
-  /** Which members' own answers say that they lead, and what they say. */
+  /** Finds the leader from the members' own status responses. */
   async function findLeader(): Promise<{ leader: EtcdMember; status: KvStatus }> {
     for (;;) {
       for (const leader of cluster.members) {
@@ -43,18 +43,18 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     }
   }
 
-  /** Writes under way again and again until told to stop; the names of those that were answered. */
+  /** Keeps writing until stopped, and returns the names of the acknowledged writes. */
   function keepWriting(prefix: string): { stop(): Promise<Set<string>> } {
-    const answered = new Set<string>();
+    const acknowledged = new Set<string>();
     let isOver = false;
     const loop = (async () => {
       for (let i = 0; !isOver; i++) {
         const name = `${prefix}${String(i).padStart(6, '0')}`;
         try {
           await kv.txn({ compares: [absent(textKey(name))], success: [put(textKey(name), name)] });
-          answered.add(name);
+          acknowledged.add(name);
         } catch (error) {
-          // It may have happened or not.
+          // The write may or may not have committed.
           expect(['unavailable', 'timeout']).toContain(errorCode(error));
         }
       }
@@ -63,7 +63,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
       async stop() {
         isOver = true;
         await loop;
-        return answered;
+        return acknowledged;
       },
     };
   }
@@ -79,14 +79,14 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     return seen;
   }
 
-  /** A life in which something happens while there are writes: no answered write is lost, and the watch sees them all. */
+  /** Injects a fault during writes, and checks that no acknowledged write is lost and the watch sees them all. */
   async function survives(prefix: string, happen: () => Promise<void>): Promise<void> {
     const from = (await putOne(kv, textKey(`start ${prefix}`))) + 1;
     const watched = watchUntilEnd(prefix, from);
     const writer = keepWriting(prefix);
     await happen();
     await putOne(kv, textKey(`after ${prefix}`)).catch(() => {});
-    const answered = await writer.stop();
+    const acknowledged = await writer.stop();
     await untilDone(() => putOne(kv, textKey(`${prefix}end`)));
     const stored: string[] = [];
     for (let more = true, after: Uint8Array | undefined; more; ) {
@@ -96,7 +96,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
       after = page.items.at(-1)?.key;
     }
     const present = new Set(stored);
-    expect([...answered].filter((name) => !present.has(name))).toEqual([]);
+    expect([...acknowledged].filter((name) => !present.has(name))).toEqual([]);
     const batches = await watched;
     const names = batches.flatMap(({ events }) =>
       events.map((event) => (event.kind === 'put' ? text(event.item.key) : '')),
@@ -116,7 +116,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     }
   }
 
-  it('keys of others are neither seen nor touched', async () => {
+  it('neither reads nor changes keys outside its prefix', async () => {
     const other = new EtcdKv({ endpoints: cluster.endpoints, prefix: 'cairn0', clock: systemClock });
     await putOne(other, textKey('theirs'));
     await putOne(kv, textKey('ours'));
@@ -128,7 +128,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     await other.close();
   });
 
-  it('tells of the leader, and how far its peers are', async () => {
+  it('reports the leader and the progress of the peers', async () => {
     const revision = await putOne(kv, textKey('a'));
     const { status } = await findLeader();
     expect(status).toMatchObject({ engine: 'etcd', role: 'leader', leaderId: status.nodeId });
@@ -142,7 +142,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     }
   });
 
-  it('goes on when the leader dies, and when it comes back', async () => {
+  it("survives the leader's death and return", async () => {
     const { leader } = await findLeader();
     await survives('killed/', async () => {
       await leader.kill();
@@ -152,7 +152,7 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     expect((await kv.status()).peers.length).toBe(2);
   });
 
-  it('goes on when the member that it asks does not answer any more', async () => {
+  it('fails over when the current member stops responding', async () => {
     const asked = new EtcdKv({ endpoints: cluster.endpoints, prefix: 'cairn/', clock: systemClock });
     const frozen = cluster.members[0]!;
     await putOne(asked, textKey('frozen'), '1');
@@ -171,41 +171,41 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     }
   });
 
-  it('says that it hears of nothing when the member that it asks has lost the others', async () => {
-    const [lone, ...others] = cluster.members;
-    const asked = new EtcdKv({ endpoints: [lone!.url], prefix: 'cairn/', clock: systemClock });
-    const from = await putOne(kv, textKey('lone'));
+  it('fails an endsWhenCutOff watch when its member is partitioned', async () => {
+    const [isolated, ...others] = cluster.members;
+    const asked = new EtcdKv({ endpoints: [isolated!.url], prefix: 'cairn/', clock: systemClock });
+    const from = await putOne(kv, textKey('isolated'));
     const watch = (endsWhenCutOff: boolean) =>
-      asked.watch({ start: textKey('lone') }, { from, endsWhenCutOff })[Symbol.asyncIterator]();
-    const [relying, patient] = [watch(true), watch(false)];
-    for (const each of [relying, patient]) await each.next();
-    const next = patient.next();
+      asked.watch({ start: textKey('isolated') }, { from, endsWhenCutOff })[Symbol.asyncIterator]();
+    const [relying, waiting] = [watch(true), watch(false)];
+    for (const each of [relying, waiting]) await each.next();
+    const next = waiting.next();
     for (const other of others) other.freeze();
     await expectCode(relying.next(), 'unavailable');
     for (const other of others) other.thaw();
-    await untilDone(() => putOne(kv, textKey('lone'), 'again'));
+    await untilDone(() => putOne(kv, textKey('isolated'), 'again'));
     expect(((await next).value as WatchBatch).events.length).toBe(1);
     await asked.close();
   });
 
-  it('goes on when all members were gone', async () => {
+  it('recovers after all members were down', async () => {
     await survives('restarted/', async () => {
       await Promise.all(cluster.members.map((member) => member.kill()));
       await Promise.all(cluster.members.map((member) => member.start()));
     });
   });
 
-  it('a watch that was away while history was compacted has no gap: it says so, or sees all', async () => {
-    const lone = new EtcdKv({ endpoints: [cluster.members[0]!.url], prefix: 'cairn/', clock: systemClock });
+  it('a watch that resumes after compaction either fails or has no gap', async () => {
+    const isolated = new EtcdKv({ endpoints: [cluster.members[0]!.url], prefix: 'cairn/', clock: systemClock });
     const from = await putOne(kv, textKey('w'), '1');
-    const behind = lone.watch({ start: textKey('w') }, { from })[Symbol.asyncIterator]();
+    const behind = isolated.watch({ start: textKey('w') }, { from })[Symbol.asyncIterator]();
     await behind.next();
     await cluster.members[0]!.kill();
     const second = await untilDone(() => putOne(kv, textKey('w'), '2'));
     const last = await untilDone(() => putOne(kv, textKey('w'), '3'));
     await untilDone(() => kv.compact(last));
     await cluster.members[0]!.start();
-    // A member that is still catching up may have them yet.
+    // A member that is still catching up may not have compacted yet.
     const seen: number[] = [];
     const outcome = await (async () => {
       while (seen.at(-1) !== last) seen.push(((await behind.next()).value as WatchBatch).revision);
@@ -213,25 +213,25 @@ describeWith('with three etcd members', 'etcd', etcdProgram, (program) => {
     expect(['all seen', 'out_of_range']).toContain(outcome);
     expect(seen).toEqual([second, last].slice(0, seen.length));
     // By now it has caught up.
-    await lone.get(textKey('w'));
-    const late = lone.watch({ start: textKey('w') }, { from: last })[Symbol.asyncIterator]();
+    await isolated.get(textKey('w'));
+    const late = isolated.watch({ start: textKey('w') }, { from: last })[Symbol.asyncIterator]();
     await expectCode(late.next(), 'out_of_range');
-    await lone.close();
+    await isolated.close();
   });
 
-  it('refuses what etcd refuses, with our codes', async () => {
-    const nobody = new EtcdKv({
+  it("maps etcd's errors to Cairn's codes", async () => {
+    const noNode = new EtcdKv({
       endpoints: [silentUrl],
       prefix: 'cairn/',
       clock: { ...systemClock, monotonic: jumping() },
     });
-    await expectCode(nobody.get(textKey('a')), 'unavailable');
-    await expectCode(nobody.txn({ success: [] }), 'unavailable');
-    await nobody.close();
+    await expectCode(noNode.get(textKey('a')), 'unavailable');
+    await expectCode(noNode.txn({ success: [] }), 'unavailable');
+    await noNode.close();
   });
 });
 
-/** A clock whose every look is a minute later than the one before. */
+/** A clock that advances a minute on every reading. */
 function jumping(): () => number {
   let minutes = 0;
   return () => 60_000 * minutes++;

@@ -14,7 +14,7 @@ async function* changesAt(revisions: readonly number[]) {
   }
 }
 
-it('hands out each revision once, also when a member goes back and tells older ones again', async () => {
+it('delivers each revision once, even if a member replays older ones', async () => {
   const member = { watch: { watch: () => changesAt([5, 6, 7, 5, 6, 7, 8]) } };
   const client = {
     connection: member,
@@ -31,7 +31,7 @@ it('hands out each revision once, also when a member goes back and tells older o
   expect(seen).toEqual([5, 6, 7, 8]);
 });
 
-it('turns to the next member when one does not confirm the watch in time', async () => {
+it('fails over when a member does not confirm the watch in time', async () => {
   async function* silence(_: unknown, { signal }: { signal: AbortSignal }) {
     await once(signal, 'abort');
     yield await Promise.reject(new ConnectError('aborted', Code.Canceled));
@@ -45,7 +45,7 @@ it('turns to the next member when one does not confirm the watch in time', async
       timeouts.add(callback);
       return () => timeouts.delete(callback);
     },
-    leave() {
+    failOver() {
       client.connection = { watch: { watch: () => changesAt([5]) } };
     },
     async pause() {},

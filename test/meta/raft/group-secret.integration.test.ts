@@ -1,4 +1,4 @@
-// Who gets in at the peer port of a group that has accounts.
+// Access control on the peer port of a group that has accounts.
 
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -29,7 +29,7 @@ function withGroup(count: number, work: (nodes: StartedNode[], directory: string
   });
 }
 
-it('refuses strangers from the first account on, and admits a member that was away', { timeout: 90_000 }, () =>
+it('refuses strangers once an account exists, and admits a member that was down', { timeout: 90_000 }, () =>
   withGroup(3, async (nodes, directory) => {
     const [first, , away] = nodes as [StartedNode, StartedNode, StartedNode];
     const { groupId } = await hello(first);

@@ -8,18 +8,18 @@ import { textKey } from '../../../src/meta/keys.js';
 import { encodeCommand } from '../../../src/meta/raft/command-codec.js';
 import { groupAfter } from '../../../src/meta/raft/group.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
-import { SnapshotShelf } from '../../../src/meta/raft/snapshot-store.js';
+import { SnapshotStore } from '../../../src/meta/raft/snapshot-store.js';
 import { withDirectory } from '../../support/local-store.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-it('lets committed entries wait until the disk has room for what they change', () =>
+it('holds committed entries until the disk has space for their changes', () =>
   withDirectory(async (directory) => {
     const clock = new ManualClock();
     const group = { ...foundingGroup([1], 1), groupId: 'group', members: [{ id: 1, name: 'a', address: 'a:1' }] };
     const machine = await KvStateMachine.open(
       {
         ...{ fs: nodeFileSystem, directory: join(directory, 'state'), clock },
-        shelf: await SnapshotShelf.open(nodeFileSystem, join(directory, 'snapshots')),
+        snapshots: await SnapshotStore.open(nodeFileSystem, join(directory, 'snapshots')),
         ...{ onReplaced: () => {}, onGroup: () => {}, refuse: () => {} },
       },
       async () => ({ group }),

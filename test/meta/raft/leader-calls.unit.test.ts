@@ -3,7 +3,7 @@ import { systemClock } from '../../../src/base/clock.js';
 import { LeaderCalls } from '../../../src/meta/raft/leader-calls.js';
 import type { PeerClient } from '../../../src/meta/raft/peer-calls.js';
 
-it('asks nobody any more when the node is being stopped', async () => {
+it('forwards no more calls once the node is shutting down', async () => {
   const calls = new LeaderCalls({
     clock: systemClock,
     status: () => ({ role: 'follower', leader: 2 }),
@@ -15,7 +15,7 @@ it('asks nobody any more when the node is being stopped', async () => {
     setImmediate(() => calls.close());
     return 'refused';
   };
-  const calling = calls.call(refuse, refuse, (answer) => answer === 'refused');
+  const calling = calls.call(refuse, refuse, (response) => response === 'refused');
   await expect(calling).rejects.toMatchObject({ code: 'unavailable' });
   expect(asked).toBe(1);
 });

@@ -1,4 +1,4 @@
-// Members that start again at other addresses, from a copy of a directory, or with an empty one.
+// Members that restart at another address, from a copied directory, or with an empty one.
 
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ const listenOn = (port: number) => ({ host: '127.0.0.1', port });
 const anyPort = listenOn(0);
 const addressesAt = ({ node }: StartedNode) => node.group!.members.map(({ address }) => address).sort();
 
-/** Every node has the addresses of all, and takes a write. */
+/** Checks that every node knows all addresses and accepts a write. */
 async function expectSettled(): Promise<void> {
   const addresses = nodes.map(({ node }) => node.self.address).sort();
   for (const each of nodes) {
@@ -49,7 +49,7 @@ it('lets a voter and a learner move without flags that name the others', async (
   }
 });
 
-it('lets all members move at once, also to the addresses of each other', async () => {
+it("lets all members move simultaneously, even to each other's addresses", async () => {
   nodes = await foundGroup(directory, 3);
   await expectSettled();
   const ports = [...nodes.slice(1).map(({ options }) => options.listen.port), ...(await freePorts(1))];

@@ -1,4 +1,4 @@
-// Mutual TLS between nodes: who has no certificate, an ended one, one of another authority or one that is no node's stays out.
+// Mutual TLS between nodes rejects a missing or expired certificate, one from another CA, and one that is not a node's.
 
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -43,7 +43,7 @@ async function hello(options: { readonly cert?: string; readonly key?: string },
   }
 }
 
-it('nodes understand each other', async () => {
+it('nodes can talk to each other', async () => {
   await nodes[0]!.kv.txn({ success: [{ kind: 'put', key: textKey('a'), value: textKey('b') }] });
   for (const { kv } of nodes) expect(await kv.get(textKey('a'))).toBeDefined();
 });

@@ -1,4 +1,4 @@
-// Whom a node listens to: members of its group, each by one process, and nobody who has been let go.
+// A node accepts messages only from current members of its group, and from one process per member.
 
 import { Code, ConnectError, createClient, createRouterTransport } from '@connectrpc/connect';
 import { beforeEach, expect, it } from 'vitest';
@@ -54,7 +54,7 @@ it.each([
 const hail = { from: 2n, to: 1n, groupId: 'ours', incarnation: 'a' };
 const heartbeat = raftMessage({ type: 'heartbeat', from: 2, to: 1, term: 1, commit: 1, round: 0 });
 
-it('streams of a member are heard, until it is let go', async () => {
+it("accepts a member's stream until the member is removed", async () => {
   let isHeard = () => {};
   const heard = new Promise<void>((resolve) => {
     isHeard = resolve;

@@ -41,7 +41,7 @@ async function leader(): Promise<StartedNode> {
 
 const others = (one: StartedNode) => nodes.filter((node) => node !== one);
 
-it('founds a group of three, in which every node takes every call', async () => {
+it('bootstraps a group of three, in which every node serves every call', async () => {
   nodes = await foundGroup(directory, 3);
   for (const [i, { kv }] of nodes.entries()) {
     const { revision } = await write(kv, 'key', `${i}`);
@@ -59,7 +59,7 @@ it('founds a group of three, in which every node takes every call', async () => 
   }
 });
 
-it('leaves nothing of a watch behind on a signal that goes on', async () => {
+it('does not leak a watch on a long-lived signal', async () => {
   nodes = await foundGroup(directory, 1);
   const { kv } = nodes[0]!;
   const { revision } = await write(kv, 'key');
@@ -73,7 +73,7 @@ it('leaves nothing of a watch behind on a signal that goes on', async () => {
   expect([dependants?.size ?? 0, getEventListeners(signal, 'abort').length]).toEqual([0, 0]);
 });
 
-it('goes on without its leader, and takes it back with all that it missed', async () => {
+it('survives the loss of its leader, which catches up when it returns', async () => {
   nodes = await foundGroup(directory, 3);
   const first = await leader();
   await write(first.kv, 'before', 'yes');
@@ -93,7 +93,7 @@ it('goes on without its leader, and takes it back with all that it missed', asyn
   expect(await read(back.kv, 'meanwhile')).toBe('yes');
 });
 
-it('does not wait for a leader that hangs when there is another', async () => {
+it('does not wait for a hung leader once there is a new one', async () => {
   nodes = await foundGroup(directory, 3);
   const first = await leader();
   const [second, third] = others(first);
@@ -107,25 +107,25 @@ it('does not wait for a leader that hangs when there is another', async () => {
   expect(await read(third!.kv, 'key')).toBe('found');
 });
 
-it('says that it hears of nothing once it has lost its group', async () => {
+it('fails an endsWhenCutOff watch when the node is partitioned', async () => {
   nodes = await foundGroup(directory, 3);
-  const [lone, ...rest] = nodes as [StartedNode, ...StartedNode[]];
-  const { revision } = await write(lone.kv, 'key');
+  const [isolated, ...rest] = nodes as [StartedNode, ...StartedNode[]];
+  const { revision } = await write(isolated.kv, 'key');
   const watch = (endsWhenCutOff: boolean) =>
-    lone.kv.watch(prefixRange(textKey('key')), { from: revision, endsWhenCutOff })[Symbol.asyncIterator]();
-  const [relying, patient] = [watch(true), watch(false)];
-  for (const each of [relying, patient]) expect((await each.next()).value).toMatchObject({ revision });
-  const next = patient.next();
+    isolated.kv.watch(prefixRange(textKey('key')), { from: revision, endsWhenCutOff })[Symbol.asyncIterator]();
+  const [relying, waiting] = [watch(true), watch(false)];
+  for (const each of [relying, waiting]) expect((await each.next()).value).toMatchObject({ revision });
+  const next = waiting.next();
   await Promise.all(rest.map(({ kv }) => kv.close()));
   expect(await relying.next().catch(errorCode)).toBe('unavailable');
-  // Nor is it believed by those who come later.
+  // Watches that start later fail too.
   expect(await watch(true).next().catch(errorCode)).toBe('unavailable');
-  nodes = [lone, ...(await Promise.all(rest.map((node) => restartNode(directory, node))))];
+  nodes = [isolated, ...(await Promise.all(rest.map((node) => restartNode(directory, node))))];
   await write(nodes[1]!.kv, 'key', 'again');
   expect((await next).value).toMatchObject({ events: [{ kind: 'put' }] });
 });
 
-it('goes on with a watch of a quiet range when a snapshot comes without its history', async () => {
+it('continues a watch of a quiet range across a snapshot that lacks its history', async () => {
   const put = (index: number, key: string): KvEntry => {
     const operation = { kind: 'put' as const, key: textKey(key), value: textKey('') };
     return { index, command: { kind: 'txn', txn: { success: [operation] } } };
@@ -149,7 +149,7 @@ it('goes on with a watch of a quiet range when a snapshot comes without its hist
   await kv.close();
 });
 
-it('keeps everything when all stop at once', async () => {
+it('keeps all data when all nodes stop together', async () => {
   nodes = await foundGroup(directory, 3);
   await Promise.all(Array.from({ length: 200 }, (_, i) => write(nodes[i % 3]!.kv, `key ${i}`, `${i}`)));
   await Promise.all(nodes.map(({ kv }) => kv.close()));
@@ -158,7 +158,7 @@ it('keeps everything when all stop at once', async () => {
   expect(items.length).toBe(200);
 });
 
-it('brings a node by a snapshot to where the log no longer begins', async () => {
+it('catches a node up by snapshot after log compaction', async () => {
   nodes = await foundGroup(directory, 3);
   const late = others(await leader())[0]!;
   const watch = late.kv.watch(prefixRange(textKey('big')), { from: 1 })[Symbol.asyncIterator]();
@@ -174,13 +174,13 @@ it('brings a node by a snapshot to where the log no longer begins', async () => 
   const counted = () => back.kv.count(prefixRange(textKey('big'))).catch(errorCode);
   await expect.poll(counted).toBe(5);
   expect(back.node.status().firstIndex).toBeGreaterThan(2);
-  // History came along.
+  // The snapshot includes the history.
   const again = back.kv.watch(prefixRange(textKey('big')), { from: 1 })[Symbol.asyncIterator]();
   for (let i = 0; i < 40; i++) expect((await again.next()).value?.events.length).toBe(1);
   await again.return?.(undefined as never);
 });
 
-it('takes in nobody who would not understand what it writes', async () => {
+it('rejects a node that does not support the cluster version', async () => {
   nodes = await foundGroup(directory, 3, { versionMax: 2 });
   const first = await leader();
   await expect.poll(() => first.node.raiseVersion(2).catch(errorCode)).toBeUndefined();
@@ -189,12 +189,12 @@ it('takes in nobody who would not understand what it writes', async () => {
   await expect(startNode(directory, { ...older, versionMax: 1 })).rejects.toMatchObject({
     code: 'failed_precondition',
   });
-  // One that does not look is refused by the group, which it asks through a member that passes it on.
+  // A node that skips its own check is refused by the leader, through a member that forwards the request.
   const member = { id: 4, name: 'node-4', address: '127.0.0.1:1' };
   const asking = others(first)[0]!.node.changeMembers([{ kind: 'learner', member, versionMax: 1 }]);
   await expect(asking).rejects.toMatchObject({ code: 'failed_precondition' });
   expect(first.node.group?.members.length).toBe(3);
-  // Nor does a member come back as what it was once.
+  // Nor can a member restart with an older release.
   const back = others(first)[0]!;
   await write(first.kv, 'before', 'yes');
   expect(await read(back.kv, 'before')).toBe('yes');
@@ -207,7 +207,7 @@ it('takes in nobody who would not understand what it writes', async () => {
   await write(nodes[3]!.kv, 'after', 'yes');
 });
 
-it('has nodes that learn everything and never vote', async () => {
+it('supports learners, which replicate everything and never vote', async () => {
   nodes = await foundGroup(directory, 3);
   const [port] = await freePorts(1);
   const options = { name: 'data-1', listen: { host: '127.0.0.1', port: port! }, votes: false };
@@ -218,7 +218,7 @@ it('has nodes that learn everything and never vote', async () => {
   expect(await read(data.kv, 'key')).toBe('value');
   expect(await data.kv.status()).toMatchObject({ role: 'learner' });
 
-  // A voter that is to be none any more gives up its vote.
+  // A voter that is reconfigured as a learner gives up its vote.
   const first = await leader();
   await first.kv.close();
   const back = await startNode(directory, { ...first.options, votes: false });
@@ -229,7 +229,7 @@ it('has nodes that learn everything and never vote', async () => {
   expect(await read(data.kv, 'key')).toBe('again');
 });
 
-it('takes nodes in, lets them go, and refuses who is none of it', async () => {
+it('adds and removes members, and refuses non-members', async () => {
   nodes = await foundGroup(directory, 3);
   const [port] = await freePorts(1);
   const listen = { host: '127.0.0.1', port: port! };

@@ -7,7 +7,7 @@ import { ManualClock } from '../../support/manual-clock.js';
 
 const hardState = { term: 1, vote: 0, commit: 0 };
 
-it('loses no entry when the disk is full for one of them, and writes all in their order once it has room', async () => {
+it('loses no entry on a full disk, and writes all in order once there is space', async () => {
   const fs = new FaultFileSystem();
   const clock = new ManualClock();
   const makeSpace = vi.fn(async () => {});
@@ -22,7 +22,7 @@ it('loses no entry when the disk is full for one of them, and writes all in thei
   write(1);
   await expect.poll(() => outcomes).toEqual([1]);
 
-  // The third comes while the second is being written: it stands behind that in the log's queue.
+  // The third arrives while the second is being written, so it queues after it.
   fs.inject = ({ name }) => {
     if (name !== 'write') return undefined;
     fs.inject = () => undefined;

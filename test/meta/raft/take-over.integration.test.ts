@@ -11,7 +11,7 @@ import { prefixRange, textKey } from '../../../src/meta/keys.js';
 import type { KvStore } from '../../../src/meta/kv.js';
 import { LevelKv } from '../../../src/meta/level-kv.js';
 import { KvStateMachine } from '../../../src/meta/raft/kv-state-machine.js';
-import { SnapshotShelf } from '../../../src/meta/raft/snapshot-store.js';
+import { SnapshotStore } from '../../../src/meta/raft/snapshot-store.js';
 import { freePorts } from '../../support/free-ports.js';
 import { restartNode, type StartedNode, startNode } from '../../support/raft-nodes.js';
 
@@ -36,7 +36,7 @@ const all = async (kv: Pick<KvStore, 'range'>, revision?: number) => {
 const before = ['a=1@2', 'b=1@3'];
 const now = ['a=2@4', 'b=1@3'];
 
-/** What a machine alone has kept, with some history. */
+/** Creates single-node metadata with some history. */
 async function keepAlone(name: string): Promise<string> {
   const place = join(directory, name);
   const kv = await LevelKv.open({ directory: place, nodeId: 'alone' });
@@ -45,7 +45,7 @@ async function keepAlone(name: string): Promise<string> {
   return place;
 }
 
-/** Ends every change after the first `steps`, as if the process had been killed there. */
+/** Fails every change after the first `steps`, as if the process had been killed there. */
 function dyingFileSystem(steps: number): FileSystem {
   const changes = new Set<string | symbol>(['create', 'rename', 'remove', 'removeDirectory', 'syncDirectory']);
   let left = steps;
@@ -67,14 +67,14 @@ async function openMachine(fs: FileSystem, from: string): Promise<KvStateMachine
   return KvStateMachine.open(
     {
       ...{ fs, directory: join(directory, 'state'), clock: systemClock },
-      shelf: await SnapshotShelf.open(nodeFileSystem, join(directory, 'snapshots')),
+      snapshots: await SnapshotStore.open(nodeFileSystem, join(directory, 'snapshots')),
       ...{ onReplaced: () => {}, onGroup: () => {}, refuse: () => {} },
     },
     async () => ({ group, metadata: hasMetadata ? from : undefined }),
   );
 }
 
-it('has all metadata with its history, wherever the first start was killed', async () => {
+it('keeps all metadata and history, wherever the first start was killed', async () => {
   let steps = 0;
   for (let wasKilled = true; wasKilled; steps++) {
     const from = await keepAlone('alone');
@@ -92,7 +92,7 @@ it('has all metadata with its history, wherever the first start was killed', asy
   expect(steps).toBeGreaterThan(8);
 });
 
-it('lets the machine go on alone if the group was not founded', async () => {
+it('leaves the metadata usable by a single node if the bootstrap did not happen', async () => {
   const from = await keepAlone('alone');
   expect(await openMachine(dyingFileSystem(0), from).catch(errorCode)).toBe('storage');
   const kv = await LevelKv.open({ directory: from, nodeId: 'alone' });
@@ -109,13 +109,13 @@ async function founders(count: number): Promise<(Parameters<typeof startNode>[1]
   return all.map(({ name }, i) => ({ name, listen: { host: '127.0.0.1', port: ports[i]! }, founders: all }));
 }
 
-it('founds a group with the metadata that one of the founders has', async () => {
+it('bootstraps a group from the metadata of one initial member', async () => {
   const from = await keepAlone('alone');
   const options = await founders(3);
   nodes = await Promise.all(options.map((each, i) => startNode(directory, each, i === 1 ? from : undefined)));
   for (const { kv } of nodes) expect(await all(kv)).toEqual(now);
   for (const { node } of nodes) await expect.poll(() => node.group?.configuration.voters.length).toBe(3);
-  // The group lives without the node that brought the metadata.
+  // The group survives without the node that brought the metadata.
   await nodes[1]!.kv.close();
   const left = [nodes[0]!, nodes[2]!];
   await expect
@@ -125,7 +125,7 @@ it('founds a group with the metadata that one of the founders has', async () => 
   expect(await all(nodes[2]!.kv)).toEqual([...now, 'c=1@5']);
 });
 
-it('refuses metadata that the group would not have', async () => {
+it('refuses metadata that the group would not adopt', async () => {
   const options = await founders(2);
   const places = [await keepAlone('one'), await keepAlone('another')];
   const outcomes = await Promise.all(options.map((each, i) => startNode(directory, each, places[i]).catch(errorCode)));

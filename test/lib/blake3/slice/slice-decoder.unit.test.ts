@@ -6,7 +6,7 @@ import { digestBlob } from '../../../../src/lib/blake3/hasher.js';
 import { itRandom } from '../../../support/it-random.js';
 import { randomSplit } from '../../../support/random.js';
 import { openSlice, sliceOf } from '../../../support/slices.js';
-import { knownInput } from '../known-answers.js';
+import { knownInput } from '../known-vectors.js';
 import { plainSlice } from './plain-tree.js';
 
 const groupBytes = 16_384;
@@ -16,7 +16,7 @@ function expectCorrupt(failure: unknown): void {
   expect(failure).toMatchObject({ code: 'corrupt' });
 }
 
-itRandom('any range of any blob is proven, and the slice is that of a plain implementation', 20, async (random) => {
+itRandom('verifies any range of any blob, and matches the reference slice', 20, async (random) => {
   const bytesOfGroup = random.pick([1024, 1024, 2048, groupBytes]);
   const border = bytesOfGroup * random.pick([0, 1, 2, 3, 4, 5, 7, 8, 9]);
   const size = Math.max(0, border + random.pick([-1, 0, 1, random.below(bytesOfGroup)]));
@@ -36,12 +36,12 @@ describe('a damaged slice', () => {
   const { hash } = digestBlob(blob);
   const wanted = { start: 1000, end: 1100 };
 
-  it('is refused whichever bit is flipped, and gives out nothing but what is proven', async () => {
+  it('is refused whichever bit is flipped, and yields only verified bytes', async () => {
     for (const wanted of [{ start: 1000, end: 1100 }, { start: 2048 }, { start: 2500 }]) {
       const slice = await sliceOf(blob, wanted, 1024);
       const right = blob.subarray(wanted.start, wanted.end);
       expect(openSlice([slice], hash, wanted, 1024)).toEqual({ proven: right, failure: undefined });
-      // Every third, which takes each place in a byte in turn.
+      // Every third bit, which cycles through all positions in a byte.
       for (let bit = 0; bit < 8 * slice.length; bit += 3) {
         const damaged = new Uint8Array(slice);
         damaged[bit >> 3]! ^= 1 << (bit & 7);
@@ -54,7 +54,7 @@ describe('a damaged slice', () => {
     }
   });
 
-  it('is refused when it ends early or goes on', async () => {
+  it('is refused when truncated or extended', async () => {
     const slice = await sliceOf(blob, wanted, 1024);
     for (let length = 0; length < slice.length; length++) {
       expectCorrupt(openSlice([slice.subarray(0, length)], hash, wanted, 1024).failure);
@@ -62,18 +62,18 @@ describe('a damaged slice', () => {
     expectCorrupt(openSlice([slice, Uint8Array.of(0)], hash, wanted, 1024).failure);
   });
 
-  it('is refused when it claims another size and has the last group, as where a range begins behind the end', async () => {
+  it('is refused when it includes the last group and claims a wrong size', async () => {
     for (const size of [0, 1, 2499, 2501, 2 ** 40, 2 ** 41]) {
       for (const start of [2499, 2500, 2 ** 41]) {
-        const lie = new Uint8Array(await sliceOf(blob, { start, end: start }, 1024));
-        new DataView(lie.buffer, lie.byteOffset).setBigUint64(0, BigInt(size), true);
-        expectCorrupt(openSlice([lie], hash, { start, end: start }, 1024).failure);
+        const forged = new Uint8Array(await sliceOf(blob, { start, end: start }, 1024));
+        new DataView(forged.buffer, forged.byteOffset).setBigUint64(0, BigInt(size), true);
+        expectCorrupt(openSlice([forged], hash, { start, end: start }, 1024).failure);
       }
     }
     expectCorrupt(openSlice([new Uint8Array(8)], hash, { start: 5 }).failure);
   });
 
-  it('says where it is wrong, behind all that it proves', async () => {
+  it('reports where it is damaged, after yielding the verified bytes', async () => {
     const large = knownInput(5 * groupBytes);
     const slice = await sliceOf(large, { start: 0 });
     slice[slice.length - 1]! ^= 1;
