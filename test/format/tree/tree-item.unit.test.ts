@@ -125,7 +125,7 @@ describe('checkItem', () => {
     (modifiedAt) => {
       const { code, message } = refusal(() => checkItem({ ...file('a'), modifiedAt }));
       expect(code).toBe('invalid_argument');
-      expect(message).toMatch(/^"a" has a time/);
+      expect(message).toMatch(/^the time of "a"/);
     },
   );
 });

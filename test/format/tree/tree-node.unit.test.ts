@@ -246,8 +246,8 @@ describe('decodeNode', () => {
     );
     const bytes = encodeNode(leaf(...items));
     expect(bytes.length).toBeGreaterThan(limits.treeNodeBytesMax);
-    expect(() => decodeNode(bytes)).toThrow(/too many for a node/);
-    expect(() => decodeNode(new Uint8Array(2 ** 24))).toThrow(/too many for a node/);
+    expect(() => decodeNode(bytes)).toThrow(/too large for a tree node/);
+    expect(() => decodeNode(new Uint8Array(2 ** 24))).toThrow(/too large for a tree node/);
   });
 
   it('accepts a canonical message from another encoder', () => {
