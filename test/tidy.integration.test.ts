@@ -1,10 +1,11 @@
-// The repository's own rules, held against its real files, so that they cannot rot. docs/ARCHITECTURE.md says why each
-// exists. Every rule lists what breaks it; an empty list is a pass.
+// The repository's rules, checked against its files. docs/internals/modules.md describes them. Each test lists the
+// violations, so an empty list passes.
 
 import { existsSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { projectRoot } from './support/project-root.js';
+import { parseFrozenNames, retiredWordFinder } from './support/retired-words.js';
 import {
   importedPath,
   projectFiles,
@@ -15,13 +16,13 @@ import {
   walk,
 } from './support/source-tree.js';
 
-/** Room → rooms it may import, from the roof to the ground, as docs/ARCHITECTURE.md says. Its own files it may import always. */
-const roomTable = readRoomTable();
+/** The modules that each module may import. */
+const moduleTable = readModuleTable();
 
-const fileSystemRooms = ['log', 'cas', 'meta', 'server', 'cli'];
-/** Engines of the metadata that are clients, or servers, of other machines. */
+const fileSystemModules = ['lib/log', 'lib/leveldb', 'store/cas', 'meta', 'server', 'cli'];
+/** The metadata engines that talk to other machines. */
 const isRemoteEngine = (path: string) => /^src\/meta\/(etcd|raft\/)/.test(path);
-const transportErrorRooms = ['api', 'client'];
+const transportErrorModules = ['api', 'client'];
 const clockAndRandom = ['src/base/clock.ts', 'src/base/random.ts'];
 /** Folders of test/ whose tests follow a theme instead of one source file. */
 const themedTestFolders = [
@@ -36,8 +37,8 @@ const themedTestFolders = [
   'sim',
   'support',
 ];
-/** Tests of a whole room from outside: all its parts together, or several implementations against one list of answers. */
-const roomWideTests = [
+/** Tests of a whole module, or of several implementations against the same vectors. */
+const moduleWideTests = [
   'test/api/rpc/buf-curl.system.test.ts',
   'test/api/rpc/grpc-web.integration.test.ts',
   'test/lib/blake3/vectors.system.test.ts',
@@ -52,8 +53,8 @@ const sources = typeScript.filter((file) => file.path.startsWith('src/'));
 const generated = files.filter((path) => path.startsWith('src/gen/')).map(readSourceFile);
 const markdown = files.filter((path) => path.endsWith('.md'));
 
-function roomOf(path: string): string {
-  return path.split('/').slice(1, -1)[0] ?? '';
+function moduleOf(path: string): string {
+  return Object.keys(moduleTable).find((name) => path.startsWith(`src/${name}/`)) ?? '';
 }
 
 /** Imports of the project's own files, resolved. */
@@ -84,63 +85,72 @@ function matchesIn(paths: readonly string[], pattern: RegExp): string[] {
   );
 }
 
-describe('rooms', () => {
-  it('every source file lies in a room of the table', () => {
-    expect([...sources, ...generated].map((file) => file.path).filter((path) => !(roomOf(path) in roomTable))).toEqual(
-      [],
-    );
+describe('modules', () => {
+  const imports = [...sources, ...generated].flatMap((file) =>
+    ownImports(file).map((target) => [file.path, target] as const),
+  );
+
+  it('every source file is in a module of the table', () => {
+    expect([...sources, ...generated].map((file) => file.path).filter((path) => moduleOf(path) === '')).toEqual([]);
   });
 
-  it('a room imports only the rooms listed for it', () => {
-    const strangers = [...sources, ...generated].flatMap((file) => {
-      const room = roomOf(file.path);
-      return ownImports(file)
-        .filter((target) => roomOf(target) !== room && !roomTable[room]?.includes(roomOf(target)))
-        .map((target) => `${file.path} imports ${target}`);
-    });
-    expect(strangers).toEqual([]);
+  it('a module imports only the modules listed for it', () => {
+    const isAllowed = (from: string, to: string) => to === from || to === 'base' || moduleTable[from]?.includes(to);
+    expect(imports.filter(([from, to]) => !isAllowed(moduleOf(from), moduleOf(to)))).toEqual([]);
   });
 
-  it('the table itself has no circle', () => {
-    const table = Object.entries(roomTable).map(([room, imports]) => [room, imports] as const);
-    expect(findCycle(new Map(table))).toBeUndefined();
+  it('the table lists only modules below the importing one', () => {
+    const names = Object.keys(moduleTable);
+    expect(names.filter((name, at) => moduleTable[name]!.some((other) => names.indexOf(other) <= at))).toEqual([]);
   });
 
-  it('no source file imports itself through others', () => {
+  it('files have no import cycle', () => {
     expect(findCycle(new Map(sources.map((file) => [file.path, ownImports(file)])))).toBeUndefined();
   });
 
-  it('generated code is imported only by what speaks to other programs', () => {
-    const strangers = sources
-      .filter((file) => !['api', 'client', 'trace'].includes(roomOf(file.path)) && !isRemoteEngine(file.path))
-      .filter((file) => ownImports(file).some((target) => roomOf(target) === 'gen'));
-    expect(strangers.map((file) => file.path)).toEqual([]);
+  it('sibling folders have no import cycle, at any depth', () => {
+    const graph = new Map<string, string[]>();
+    for (const pair of imports) {
+      const [from, to] = pair.map((path) => dirname(path).split('/')) as [string[], string[]];
+      const depth = from.findIndex((name, at) => name !== to[at]);
+      if (depth < 0 || depth === to.length) continue;
+      const [importer, imported] = [from, to].map((names) => names.slice(0, depth + 1).join('/')) as [string, string];
+      graph.set(importer, [...new Set([...(graph.get(importer) ?? []), imported])]);
+    }
+    expect(findCycle(graph)).toBeUndefined();
   });
 
-  it('the file system is reached only from rooms that own files', () => {
-    const strangers = sources
-      .filter((file) => !fileSystemRooms.includes(roomOf(file.path)) && !file.path.startsWith('src/base/node/'))
+  it('generated code is imported only by code that talks to other programs', () => {
+    const violations = sources
+      .filter((file) => !['api', 'client', 'lib/trace'].includes(moduleOf(file.path)) && !isRemoteEngine(file.path))
+      .filter((file) => ownImports(file).some((target) => moduleOf(target) === 'gen'));
+    expect(violations.map((file) => file.path)).toEqual([]);
+  });
+
+  it('the file system is used only by modules that own files', () => {
+    const violations = sources
+      .filter((file) => !fileSystemModules.includes(moduleOf(file.path)) && !file.path.startsWith('src/base/node/'))
       .filter((file) => file.imports.some(({ specifier }) => /^(node:)?fs(\/|$)/.test(specifier)));
-    expect(strangers.map((file) => file.path)).toEqual([]);
+    expect(violations.map((file) => file.path)).toEqual([]);
   });
 
   it('base runs in a browser, its node/ folder aside', () => {
     const bound = sources
-      .filter((file) => roomOf(file.path) === 'base' && !file.path.startsWith('src/base/node/'))
+      .filter((file) => moduleOf(file.path) === 'base' && !file.path.startsWith('src/base/node/'))
       .flatMap((file) => file.imports.map(({ specifier }) => `${file.path} imports ${specifier}`))
       .filter((line) => /imports (node:|\.\/node\/)/.test(line));
     expect(bound).toEqual([]);
   });
 
-  it('only faces and clients know Connect errors, and the engines that speak to other machines', () => {
-    const strangers = sources
-      .filter((file) => !transportErrorRooms.includes(roomOf(file.path)) && !isRemoteEngine(file.path))
+  it('only handlers, clients and remote engines know Connect errors', () => {
+    const violations = sources
+      .filter((file) => !transportErrorModules.includes(moduleOf(file.path)) && !isRemoteEngine(file.path))
       .filter((file) => file.imports.some(({ names }) => names.includes('ConnectError')));
-    expect(strangers.map((file) => file.path)).toEqual([]);
+    expect(violations.map((file) => file.path)).toEqual([]);
   });
 });
 
-describe('time and chance', () => {
+describe('time and randomness', () => {
   const forbidden = new Set(['Date', 'setTimeout', 'setInterval', 'randomUUID']);
 
   it('come in through base/clock.ts and base/random.ts', () => {
@@ -186,16 +196,16 @@ describe('files', () => {
     expect([...escapes, ...matchesIn(paths, /@ts-(ignore|expect-error|nocheck)/)]).toEqual([]);
   });
 
-  it('every test mirrors a source file or lies in a folder of its own theme', () => {
+  it('every test mirrors a source file or is in a themed folder', () => {
     const strays = typeScript
       .map((file) => file.path)
       .filter(
         (path) =>
           /^test\/.*\.test\.ts$/.test(path) &&
           path !== 'test/tidy.integration.test.ts' &&
-          !roomWideTests.includes(path),
+          !moduleWideTests.includes(path),
       )
-      .filter((path) => !themedTestFolders.includes(roomOf(path)))
+      .filter((path) => !themedTestFolders.includes(path.split('/')[1]!))
       .filter((path) => !existsSync(join(projectRoot, mirrored(path))));
     expect(strays).toEqual([]);
   });
@@ -220,23 +230,42 @@ describe('files', () => {
     expect(schemas.filter((path) => !named.includes(path))).toEqual([]);
   });
 
-  it('relative links in Markdown lead somewhere', () => {
+  it('relative links in Markdown resolve', () => {
     expect(markdown.flatMap(deadLinks)).toEqual([]);
   });
 });
 
-function readRoomTable(): Readonly<Record<string, readonly string[]>> {
-  const rows = [...readProjectFile('docs/ARCHITECTURE.md').matchAll(/^\| \S+ \| `([\w-]+)\/` \|.*\| (.*) \|$/gm)];
-  const rooms = rows.map(([, room]) => room!);
+describe('vocabulary', () => {
+  const frozen = parseFrozenNames(readProjectFile('test/frozen-names.txt'));
+  const protos = files.filter((path) => path.startsWith('proto/')).map(readProjectFile);
+  const find = retiredWordFinder(frozen, protos.join('\n'));
+  const exempt =
+    /^(src\/gen\/|test\/(released-protos\/|frozen-names|support\/retired-words)|package-lock|LICENSE)|\.(gz|png)$/;
+
+  it('no file uses a retired word', () => {
+    const found = files
+      .filter((path) => !exempt.test(path))
+      .flatMap((path) =>
+        find(path, readProjectFile(path)).map(
+          ({ line, word, instead }) => `${path}:${line}: "${word}"; write ${instead}`,
+        ),
+      );
+    expect(found).toEqual([]);
+  });
+});
+
+function readModuleTable(): Readonly<Record<string, readonly string[]>> {
+  const rows = [...readProjectFile('docs/internals/modules.md').matchAll(/^\| `([\w/-]+)\/` \|.*\| (.*) \|$/gm)];
+  const names = rows.map(([, name]) => name!);
   return Object.fromEntries(
-    rows.map(([, room, imports], at) => {
-      const words = imports!.split(/[ ,;()]+/);
-      return [room!, imports === 'all below' ? rooms.slice(at + 1) : rooms.filter((each) => words.includes(each))];
-    }),
+    rows.map(([, name, imports], at) => [
+      name!,
+      imports === 'all below' ? names.slice(at + 1) : imports === '–' ? [] : imports!.split(', '),
+    ]),
   );
 }
 
-/** The first circle met, from a name back to itself; undefined when there is none. */
+/** The first cycle found, from a name back to itself; undefined when there is none. */
 function findCycle(graph: ReadonlyMap<string, readonly string[]>): string[] | undefined {
   const finished = new Set<string>();
   const visit = (name: string, trail: readonly string[]): string[] | undefined => {
@@ -267,7 +296,7 @@ function isOnlyAName(node: SyntaxNode, parent: SyntaxNode | undefined): boolean 
   return parent?.type === 'TSTypeReference' || parent?.type === 'TSTypeQuery' || parent?.key === node;
 }
 
-/** `test/log/x.unit.test.ts` and `test/log/x.aspect.unit.test.ts` belong to `src/log/x.ts`. */
+/** `test/meta/x.unit.test.ts` and `test/meta/x.aspect.unit.test.ts` belong to `src/meta/x.ts`. */
 function mirrored(testPath: string): string {
   return testPath.replace(/^test\//, 'src/').replace(/(\.[\w-]+)?\.(unit|integration|system)\.test\.ts$/, '.ts');
 }
