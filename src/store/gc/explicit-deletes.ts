@@ -111,8 +111,8 @@ export class ExplicitDeletes {
         left = await this.#rejectReferenced(left);
         return hashesOf(left);
       });
-      const [gone, aborted] = [deleted, spared].map((some) => new Set(some.map(hashKey))) as [Set<string>, Set<string>];
-      for (const deletion of left) this.#settle(deletion, gone, aborted);
+      const [deletedKeys, abortedKeys] = [new Set(deleted.map(hashKey)), new Set(spared.map(hashKey))];
+      for (const deletion of left) this.#settle(deletion, deletedKeys, abortedKeys);
     } catch (error) {
       for (const { reject } of left) reject(error);
     }
