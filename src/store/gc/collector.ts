@@ -33,8 +33,8 @@ export interface CollectorDeps {
   readonly clock: Pick<Clock, 'after' | 'monotonic'>;
   readonly background: BackgroundTime;
   readonly witness: Pick<MetadataRollbackGuard, 'trust'> & {
-    /** Like `MetadataRollbackGuard.check`. A long check awaits `rest` periodically. */
-    check(rest: () => Promise<void>): Promise<void>;
+    /** Like `MetadataRollbackGuard.check`. A long check awaits `pause` periodically. */
+    check(pause: () => Promise<void>): Promise<void>;
   };
   /** Whether this server runs the periodic full scans. Of the servers that share blobs, only one does. */
   scansAll(): boolean;
@@ -52,7 +52,7 @@ export interface CollectOptions {
   readonly onProgress?: ((collected: Collected) => void) | undefined;
 }
 
-type Pause = NonNullable<SweepOptions['rest']>;
+type Pause = NonNullable<SweepOptions['pause']>;
 
 const nothing: Collected = { blobs: 0, bytes: 0 };
 
@@ -151,15 +151,15 @@ export class Collector {
 
   async #collectDue(): Promise<Collected> {
     if (!this.#isFullScanDue) {
-      const rest = this.#pauser(limits.collectionRestMillisecondsMax);
-      await this.#deps.witness.check(() => rest(false));
+      const pause = this.#pauser(limits.collectionRestMillisecondsMax);
+      await this.#deps.witness.check(() => pause(false));
       this.#report(await this.#collectReleased(false));
     }
     return this.#isFullScanDue ? this.#fullScan(limits.collectionRestMillisecondsMax) : nothing;
   }
 
   async #collectReleased(isFullScan: boolean, signal?: AbortSignal): Promise<Collected> {
-    const rest = this.#pauser(limits.collectionRestMillisecondsMax, signal);
+    const pause = this.#pauser(limits.collectionRestMillisecondsMax, signal);
     const released = this.#released;
     this.#released = [];
     let collected = nothing;
@@ -175,7 +175,7 @@ export class Collector {
           // it may already have passed those blobs, so another scan is due.
           if (!isWhole) this.#isFullScanDue ||= isFullScan;
         }
-        collected = sum(collected, await this.#collect([...candidates.values()], rest));
+        collected = sum(collected, await this.#collect([...candidates.values()], pause));
       }
       return collected;
     } catch (error) {
@@ -185,7 +185,7 @@ export class Collector {
   }
 
   async #fullScan(
-    restMax: number | undefined,
+    pauseMax: number | undefined,
     signal?: AbortSignal,
     onProgress?: (collected: Collected) => void,
   ): Promise<Collected> {
@@ -193,7 +193,7 @@ export class Collector {
     // The full scan covers their blobs.
     this.#released = [];
     try {
-      return await this.#sweepAll(restMax, signal, onProgress);
+      return await this.#sweepAll(pauseMax, signal, onProgress);
     } catch (error) {
       this.#isFullScanDue = true;
       throw error;
@@ -201,19 +201,19 @@ export class Collector {
   }
 
   async #sweepAll(
-    restMax: number | undefined,
+    pauseMax: number | undefined,
     signal?: AbortSignal,
     onProgress: (collected: Collected) => void = () => {},
   ): Promise<Collected> {
     const { store, witness, listCandidates = (options) => store.list(options) } = this.#deps;
-    const rest = this.#pauser(restMax, signal);
-    await witness.check(() => rest(false));
+    const pause = this.#pauser(pauseMax, signal);
+    await witness.check(() => pause(false));
     let collected = nothing;
     let after: BlobHash | undefined;
     for (let more = true; more; ) {
       const limit = limits.gcBatchCountMax;
       const candidates = await listCandidates({ collectableOnly: true, after, limit });
-      collected = sum(collected, await this.#sweep(candidates, rest));
+      collected = sum(collected, await this.#sweep(candidates, pause));
       // A full scan of a large store is slow, and must not delay freeing the space of fresh deletes.
       if (this.#released.length > 0) collected = sum(collected, await this.#collectReleased(true, signal));
       onProgress(collected);
@@ -223,38 +223,38 @@ export class Collector {
     return this.#report(collected);
   }
 
-  async #collect(hashes: readonly BlobHash[], rest: Pause): Promise<Collected> {
+  async #collect(hashes: readonly BlobHash[], pause: Pause): Promise<Collected> {
     let collected = nothing;
     for (let at = 0; at < hashes.length; at += limits.gcBatchCountMax) {
       const step = hashes.slice(at, at + limits.gcBatchCountMax);
       const stats = await this.#deps.store.stat(step);
       const candidates = step.map((hash, index) => ({ hash, size: stats[index]?.size ?? 0 }));
-      collected = sum(collected, await this.#sweep(candidates, rest));
+      collected = sum(collected, await this.#sweep(candidates, pause));
     }
     return collected;
   }
 
   /** Deletes the unreachable candidates. */
-  async #sweep(candidates: readonly Pick<Digest, 'hash' | 'size'>[], rest: Pause): Promise<Collected> {
+  async #sweep(candidates: readonly Pick<Digest, 'hash' | 'size'>[], pause: Pause): Promise<Collected> {
     const hashes = candidates.map(({ hash }) => hash);
-    const deleted = new Set((await this.#deps.retaining.sweep(hashes, { rest })).map(hashKey));
+    const deleted = new Set((await this.#deps.retaining.sweep(hashes, { pause })).map(hashKey));
     const bytes = candidates.reduce((total, { hash, size }) => total + (deleted.has(hashKey(hash)) ? size : 0), 0);
-    await rest(false);
+    await pause(false);
     return { blobs: deleted.size, bytes };
   }
 
   /**
-   * Returns the function with which a run throttles itself, pausing for at most `restMax` milliseconds. It only yields
-   * to the event loop if `restMax` is undefined or a caller is waiting, and throws if the run has to stop.
+   * Returns the function with which a run throttles itself, pausing for at most `pauseMax` milliseconds. It only yields
+   * to the event loop if `pauseMax` is undefined or a caller is waiting, and throws if the run has to stop.
    */
-  #pauser(restMax: number | undefined, signal?: AbortSignal): Pause {
+  #pauser(pauseMax: number | undefined, signal?: AbortSignal): Pause {
     const throttle = new Throttle(this.#deps.clock, this.#deps.background);
     return async (isAwaited) => {
       if (this.#isClosed) throw new CairnError('unavailable', 'garbage collection was stopped');
       refuseWhenCanceled(signal);
-      if (restMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
+      if (pauseMax === undefined || isAwaited || this.#callersCount > 0) return nextTurn();
       // Shorter pauses while there are fresh deletes, so that their space is freed soon.
-      await throttle.rest(this.#released.length > 0 ? limits.collectionRestMillisecondsMax : restMax);
+      await throttle.pause(this.#released.length > 0 ? limits.collectionRestMillisecondsMax : pauseMax);
     };
   }
 

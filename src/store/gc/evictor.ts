@@ -183,8 +183,8 @@ export class Evictor implements Quota {
       const retained = await stores.protectedBlobs?.();
       const first = await this.#evictUntil(stores, retained, await this.#estimateCutoff(store));
       // The estimated cutoff may have been too early.
-      const rest = this.#isLow(store) ? nothing : await this.#evictUntil(stores, retained, leases.now);
-      const evicted = { blobs: first.blobs + rest.blobs, bytes: first.bytes + rest.bytes };
+      const second = this.#isLow(store) ? nothing : await this.#evictUntil(stores, retained, leases.now);
+      const evicted = { blobs: first.blobs + second.blobs, bytes: first.bytes + second.bytes };
       if (evicted.blobs > 0) onEvicted(evicted);
       if (!this.#isLow(store)) this.#pausedUntil = leases.now + limits.evictionPauseSeconds;
     }

@@ -92,7 +92,7 @@ export interface ReachabilityDeps {
 }
 
 /** Awaited periodically during a long scan of the roots. */
-export type Rest = () => Promise<void>;
+export type Pause = () => Promise<void>;
 
 /** The state of one `find` query. */
 class Search {
@@ -139,14 +139,14 @@ export class Reachability {
   }
 
   /** Fails with `failed_precondition` while any root is unreadable, since that root may reference any blob. */
-  async findUnreachable(blobs: readonly BlobHash[], rest?: Rest): Promise<BlobHash[]> {
-    const revision = await this.#bringUpToDate(rest);
-    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { rest });
+  async findUnreachable(blobs: readonly BlobHash[], pause?: Pause): Promise<BlobHash[]> {
+    const revision = await this.#bringUpToDate(pause);
+    for (const group of [...this.#marked.unreadable]) await this.#markAgain(group, revision, { pause });
     const unreachable: BlobHash[] = [];
     for (const blob of blobs) {
       let groups = this.#marked.groupsOf(blob);
       while (groups.length > 0 && groups.every(({ hasLostRoot }) => hasLostRoot)) {
-        await this.#markAgain(groups[0]!, revision, { rest });
+        await this.#markAgain(groups[0]!, revision, { pause });
         groups = this.#marked.groupsOf(blob);
       }
       if (groups.length === 0) unreachable.push(blob);
@@ -168,7 +168,7 @@ export class Reachability {
         yield* items.map((item) => kind.root(item));
   }
 
-  async #bringUpToDate(rest?: Rest): Promise<number> {
+  async #bringUpToDate(pause?: Pause): Promise<number> {
     const revision = await currentRevision(this.#kv);
     const last = this.#isForgotten || (this.#revision ?? 0) > revision ? undefined : this.#revision;
     this.#isForgotten = false;
@@ -176,7 +176,7 @@ export class Reachability {
     // If anything below fails, the marks are incomplete and must not be used.
     this.#revision = undefined;
     let reached = last === undefined ? undefined : await this.#follow(last, revision);
-    while (reached === undefined) reached = await this.#readAll(rest);
+    while (reached === undefined) reached = await this.#readAll(pause);
     this.#revision = reached;
     return reached;
   }
@@ -209,12 +209,12 @@ export class Reachability {
   }
 
   /** Marks all roots, and then applies the changes made meanwhile. Returns undefined if those have been compacted. */
-  async #readAll(rest?: Rest): Promise<number | undefined> {
+  async #readAll(pause?: Pause): Promise<number | undefined> {
     this.#marked = new MarkedGroups();
     let reached: number | undefined = await currentRevision(this.#kv);
     let followedAt = this.#clock.monotonic();
     for (const { prefix } of this.#kinds) {
-      for await (const items of rootRows(this.#kv, prefix, { rest })) {
+      for await (const items of rootRows(this.#kv, prefix, { pause })) {
         await Promise.all(items.map((item) => this.#mark(item)));
         // Catch up before the history is compacted.
         if (this.#clock.monotonic() - followedAt < limits.kvHistoryMilliseconds / 2) continue;
@@ -253,13 +253,13 @@ export class Reachability {
   async #markAgain(
     old: Group,
     revision: number,
-    { search, rest }: { readonly search?: Search; readonly rest?: Rest | undefined },
+    { search, pause }: { readonly search?: Search; readonly pause?: Pause | undefined },
   ): Promise<void> {
     const { kind, prefix } = old;
     const group = this.#marked.begin(kind, prefix);
     let isEmpty = true;
     try {
-      for await (const items of rootRows(this.#kv, prefix, { revision, rest })) {
+      for await (const items of rootRows(this.#kv, prefix, { revision, pause })) {
         isEmpty = false;
         const roots = items.map((item) => kind.root(item));
         await Promise.all(roots.map((root) => this.#marked.mark(group, root, (blob) => search?.record(blob, root))));

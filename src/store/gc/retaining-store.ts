@@ -33,7 +33,7 @@ import { ExplicitDeletes } from './explicit-deletes.js';
 import { GcBarrier } from './gc-barrier.js';
 import type { Holds } from './holds.js';
 import { PassedMarks } from './marks.js';
-import type { Reachability, Rest } from './reachability.js';
+import type { Pause, Reachability } from './reachability.js';
 import type { Referrer } from './root.js';
 import { commitUnreachable, type SharedBlobs } from './shared-blobs.js';
 
@@ -65,7 +65,7 @@ export interface SweepOptions {
    */
   readonly cause?: DeletionCause | undefined;
   /** Awaited periodically during marking. `isAwaited` is true if other deletes are waiting. */
-  readonly rest?: ((isAwaited: boolean) => Promise<void>) | undefined;
+  readonly pause?: ((isAwaited: boolean) => Promise<void>) | undefined;
 }
 
 /** Blobs that are being deleted, by `hashKey`. */
@@ -186,9 +186,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
 
   async #sweepNow(
     blobs: readonly BlobHash[],
-    { remove = (hashes) => this.#removeCollectable(hashes), rest = () => nextTurn(), evicts }: SweepOptions,
+    { remove = (hashes) => this.#removeCollectable(hashes), pause = () => nextTurn(), evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unreachable = await this.#findCandidates(blobs, evicts, rest);
+    const unreachable = await this.#findCandidates(blobs, evicts, pause);
     if (unreachable.length === 0) return [];
     let deleted: BlobHash[] = [];
     await this.#barrier.whileDeleting(async () => {
@@ -212,9 +212,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
   async #findCandidates(
     blobs: readonly BlobHash[],
     evicts: SweepOptions['evicts'],
-    rest: NonNullable<SweepOptions['rest']>,
+    pause: NonNullable<SweepOptions['pause']>,
   ): Promise<readonly BlobHash[]> {
-    const unreachable = await this.#findUnreachable(blobs, evicts, () => rest(this.#deletions.isAwaited));
+    const unreachable = await this.#findUnreachable(blobs, evicts, () => pause(this.#deletions.isAwaited));
     this.#deletions.scheduleRefresh();
     return unreachable;
   }
@@ -223,9 +223,9 @@ export class RetainingStore extends ForwardingStore implements Retention {
   async #sweepShared(
     shared: SharedBlobs,
     blobs: readonly BlobHash[],
-    { rest = () => nextTurn(), cause = 'unneeded', evicts }: SweepOptions,
+    { pause = () => nextTurn(), cause = 'unneeded', evicts }: SweepOptions,
   ): Promise<BlobHash[]> {
-    const unreachable = await this.#deletions.runExclusive(() => this.#findCandidates(blobs, evicts, rest));
+    const unreachable = await this.#deletions.runExclusive(() => this.#findCandidates(blobs, evicts, pause));
     if (unreachable.length === 0) return [];
     const prepared = await shared.condemn(unreachable, cause);
     const check = (some: readonly BlobHash[]) =>
@@ -246,10 +246,14 @@ export class RetainingStore extends ForwardingStore implements Retention {
   }
 
   /** Returns the blobs that neither a root nor a write in progress references. */
-  async #findUnreachable(blobs: readonly BlobHash[], evicts: SweepOptions['evicts'], rest?: Rest): Promise<BlobHash[]> {
+  async #findUnreachable(
+    blobs: readonly BlobHash[],
+    evicts: SweepOptions['evicts'],
+    pause?: Pause,
+  ): Promise<BlobHash[]> {
     // A write that ends during the query may commit its root too late for the query to see it.
     const before = [...this.#holds];
-    const unreachable = await this.#needed.findUnreachable(blobs, rest);
+    const unreachable = await this.#needed.findUnreachable(blobs, pause);
     const referenced = evicts || unreachable.length === 0 ? [] : ((await this.#findReferenced?.(unreachable)) ?? []);
     return withoutReferenced(unreachable, new Set([needOf(referenced), ...before, ...this.#holds]));
   }

@@ -9,21 +9,21 @@ export interface RootRowsOptions {
   /** The snapshot to read. By default each page is read at the latest revision. */
   readonly revision?: number | undefined;
   /** Awaited after each batch. The default yields to the event loop. */
-  readonly rest?: (() => Promise<void>) | undefined;
+  readonly pause?: (() => Promise<void>) | undefined;
 }
 
 /** Yields batches of at most `rootsPerTurnCountMax` rows, small enough that their blobs can be read concurrently. */
 export async function* rootRows(
   kv: Pick<KvStore, 'range'>,
   prefix: string,
-  { revision, rest = nextTurn }: RootRowsOptions = {},
+  { revision, pause = nextTurn }: RootRowsOptions = {},
 ): AsyncGenerator<readonly KeyValue[]> {
   let after: Uint8Array | undefined;
   for (let more = true; more; ) {
     const page = await kv.range(prefixRange(textKey(prefix)), { after, revision });
     for (let at = 0; at < page.items.length; at += limits.rootsPerTurnCountMax) {
       yield page.items.slice(at, at + limits.rootsPerTurnCountMax);
-      await rest();
+      await pause();
     }
     after = page.items.at(-1)?.key;
     more = page.more;

@@ -442,9 +442,9 @@ function readOnce(needed: Reachability): RetainingStoreDeps['needed'] {
   const unreachable = new Set<string>();
   return {
     find: (blobs) => needed.find(blobs),
-    async findUnreachable(blobs, rest) {
+    async findUnreachable(blobs, pause) {
       const unknown = blobs.filter((hash) => !unreachable.has(hashKey(hash)));
-      for (const hash of await needed.findUnreachable(unknown, rest)) unreachable.add(hashKey(hash));
+      for (const hash of await needed.findUnreachable(unknown, pause)) unreachable.add(hashKey(hash));
       return blobs.filter((hash) => unreachable.has(hashKey(hash)));
     },
   };

@@ -10,8 +10,8 @@ itRandom('keeps leased and reachable blobs', 50, (random) => new CacheLife(rando
 describe('a planted bug is found', () => {
   it.each<{ bug: PlantedBug; seed: number }>([
     { bug: 'leases end early', seed: 8 },
-    { bug: 'trees are forgotten', seed: 25 },
-    { bug: 'roots are read at two revisions', seed: 23 },
+    { bug: 'trees are forgotten', seed: 34 },
+    { bug: 'roots are read at two revisions', seed: 25 },
   ])('$bug', async ({ bug, seed }) => {
     const found = await findPlantedBug(seed, (random) => new CacheLife(random, bug).run());
     expect(String(found)).toMatch(/ is (gone|missing)$/);

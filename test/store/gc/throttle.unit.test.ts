@@ -4,29 +4,29 @@ import { limits } from '../../../src/base/limits.js';
 import { Throttle } from '../../../src/store/gc/throttle.js';
 import { ManualClock } from '../../support/manual-clock.js';
 
-const { backgroundStretchMilliseconds: stretch, backgroundTimeDivisor: parts } = limits;
+const { backgroundStretchMilliseconds: stretch, backgroundTimeDivisor: divisor } = limits;
 
-const restMax = 200;
+const pauseMax = 200;
 
 it.each([
-  { worked: stretch, rest: (parts - 1) * stretch },
-  { worked: 2 * stretch, rest: (parts - 1) * 2 * stretch },
-  { worked: restMax, rest: restMax },
-])('pauses for $rest ms after $worked ms of work, and not earlier', async ({ worked, rest }) => {
+  { worked: stretch, pause: (divisor - 1) * stretch },
+  { worked: 2 * stretch, pause: (divisor - 1) * 2 * stretch },
+  { worked: pauseMax, pause: pauseMax },
+])('pauses for $pause ms after $worked ms of work, and not earlier', async ({ worked, pause }) => {
   const clock = new ManualClock();
   const throttle = new Throttle(clock, new BackgroundTime(clock));
   for (let round = 0; round < 2; round++) {
     clock.advance(stretch - 1);
-    await throttle.rest(restMax);
+    await throttle.pause(pauseMax);
     clock.advance(worked - (stretch - 1));
     let isOver = false;
-    const resting = throttle.rest(restMax).then(() => {
+    const pausing = throttle.pause(pauseMax).then(() => {
       isOver = true;
     });
-    clock.advance(rest - 1);
+    clock.advance(pause - 1);
     await new Promise((resolve) => setImmediate(resolve));
     expect(isOver).toBe(false);
     clock.advance(1);
-    await resting;
+    await pausing;
   }
 });

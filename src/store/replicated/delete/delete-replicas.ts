@@ -43,14 +43,14 @@ async function deleteOnAll(
     hashes,
     holdersIn,
     (store, some) => store.delete(some, options),
-    ({ silent }, at) => {
-      const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !silent.has(nodeId));
-      return isEnough ? verdictWithout(deps, silent) : 'open';
+    ({ unresponsive }, at) => {
+      const isEnough = canDelete(quorum, hashes[at]!, (nodeId) => !unresponsive.has(nodeId));
+      return isEnough ? verdictWithout(deps, unresponsive) : 'open';
     },
   );
-  const reached = responses.map(({ silent }, at) => {
+  const reached = responses.map(({ unresponsive }, at) => {
     const asked = holdersIn(partitionAt({ placement }, hashes[at]!).index);
-    return new Set(asked.filter((nodeId) => !silent.has(nodeId)));
+    return new Set(asked.filter((nodeId) => !unresponsive.has(nodeId)));
   });
   const isGone = (at: number) => canDelete(quorum, hashes[at]!, (nodeId) => reached[at]!.has(nodeId));
   // If the delete has no quorum, the replicas that applied it must fetch the blob again.

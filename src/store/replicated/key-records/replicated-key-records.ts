@@ -48,13 +48,13 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       if (this.#missesNothing(nearest, group)) believed.add(group);
       return [nearest];
     };
-    const nearest = await queryReplicas(this.#deps, keys, nearestOf, ask, ({ silent }) =>
-      silent.has(this.#deps.map.self) ? 'open' : 'enough',
+    const nearest = await queryReplicas(this.#deps, keys, nearestOf, ask, ({ unresponsive }) =>
+      unresponsive.has(this.#deps.map.self) ? 'open' : 'enough',
     );
     const found = nearest.map(({ values }) => values[0]);
     const left = keys.flatMap((key, at) => {
       const isKnown =
-        found[at] !== undefined || (nearest[at]!.silent.size === 0 && believed.has(this.#partitionOf(key)));
+        found[at] !== undefined || (nearest[at]!.unresponsive.size === 0 && believed.has(this.#partitionOf(key)));
       return isKnown ? [] : [at];
     });
     const others = await queryReplicas(
@@ -62,20 +62,21 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       left.map((at) => keys[at]!),
       (group) => this.#readers(group).slice(1),
       ask,
-      ({ silent }, i) => {
+      ({ unresponsive }, i) => {
         const at = left[i]!;
-        const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.silent, ...silent]);
-        return isHidden ? 'open' : verdictWithout(this.#deps, silent);
+        const isHidden = this.#mayHideWrite(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
+        return isHidden ? 'open' : verdictWithout(this.#deps, unresponsive);
       },
     );
-    for (const [i, { values, silent }] of others.entries()) {
+    for (const [i, { values, unresponsive }] of others.entries()) {
       const at = left[i]!;
       const keyRecords = values.filter((keyRecord) => keyRecord !== undefined);
       found[at] = keyRecords.reduce<Uint8Array | undefined>(
         (last, keyRecord) => (last === undefined || this.#deps.isLater(keyRecord, last) ? keyRecord : last),
         undefined,
       );
-      if (found[at] === undefined) this.#throwIfInconclusive(keys[at]!, [...nearest[at]!.silent, ...silent]);
+      if (found[at] === undefined)
+        this.#throwIfInconclusive(keys[at]!, [...nearest[at]!.unresponsive, ...unresponsive]);
     }
     return found;
   }
@@ -95,14 +96,14 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
   }
 
   /** Whether the latest write could exist only on these nodes. */
-  #mayHideWrite(key: BlobHash, silent: readonly string[]): boolean {
-    return mayHideWrite(this.#deps.map, this.#partitionOf(key), silent);
+  #mayHideWrite(key: BlobHash, unresponsive: readonly string[]): boolean {
+    return mayHideWrite(this.#deps.map, this.#partitionOf(key), unresponsive);
   }
 
   /** Throws if a record that was not found could be on a quorum of unresponsive nodes. */
-  #throwIfInconclusive(key: BlobHash, silent: readonly string[]): void {
-    if (!this.#mayHideWrite(key, silent)) return;
-    throw new CairnError('unavailable', `cannot read the key: no response from ${silent.join(', ')}`);
+  #throwIfInconclusive(key: BlobHash, unresponsive: readonly string[]): void {
+    if (!this.#mayHideWrite(key, unresponsive)) return;
+    throw new CairnError('unavailable', `cannot read the key: no response from ${unresponsive.join(', ')}`);
   }
 
   write(keyRecords: readonly KeyRecord[]): Promise<void> {
@@ -172,10 +173,10 @@ export class ReplicatedKeyRecords implements KeyRecordStore {
       groups.some(({ replicas }) => replicas.filter((nodeId) => !done.has(nodeId)).length >= majority({ replicas }));
     const responses = await awaitQuorum(attempts, (soFar) => (isHidden(soFar) ? 'open' : 'enough'), clock);
     if (isHidden(responses)) {
-      const silent = holders.filter((nodeId) => !responses.done.has(nodeId));
+      const unresponsive = holders.filter((nodeId) => !responses.done.has(nodeId));
       throw new CairnError(
         'unavailable',
-        `cannot check the references to these blobs: no response from ${silent.join(', ')}`,
+        `cannot check the references to these blobs: no response from ${unresponsive.join(', ')}`,
       );
     }
     return holders.flatMap((nodeId) => responses.done.get(nodeId) ?? []);

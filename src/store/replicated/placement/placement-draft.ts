@@ -86,8 +86,8 @@ export class PlacementDraft {
   /** Whether the replicas that are not lost have all of the partition's data between them. */
   canBeBackfilled(index: number): boolean {
     const group = this.#groups[index]!;
-    const there = group.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
-    return there.length >= majority(group) || there.some((nodeId) => !this.#aims.isBehind(nodeId, index));
+    const surviving = group.replicas.filter((nodeId) => urgencyToReplace(this.#byName.get(nodeId)) < 2);
+    return surviving.length >= majority(group) || surviving.some((nodeId) => !this.#aims.isBehind(nodeId, index));
   }
 
   /**

@@ -22,7 +22,7 @@ export interface Responses<T> {
   /** The ids of the nodes that responded, in the order of `values`. */
   readonly responders: string[];
   /** The ids of the queried nodes that have not responded. */
-  readonly silent: Set<string>;
+  readonly unresponsive: Set<string>;
 }
 
 /**
@@ -36,7 +36,7 @@ export async function queryReplicas<T, Store = BlobStore>(
   ask: (store: Store, hashes: readonly BlobHash[]) => Promise<readonly T[]>,
   judge: (responses: Responses<T>, index: number) => Verdict = () => 'open',
 ): Promise<Responses<T>[]> {
-  const responses = hashes.map((): Responses<T> => ({ values: [], responders: [], silent: new Set() }));
+  const responses = hashes.map((): Responses<T> => ({ values: [], responders: [], unresponsive: new Set() }));
   const nodesOfPartition = new Map<number, readonly string[]>();
   const requests = new Map<string, number[]>();
   for (const [at, hash] of hashes.entries()) {
@@ -47,7 +47,7 @@ export async function queryReplicas<T, Store = BlobStore>(
       nodesOfPartition.set(group, names);
     }
     for (const nodeId of names) {
-      responses[at]!.silent.add(nodeId);
+      responses[at]!.unresponsive.add(nodeId);
       const request = requests.get(nodeId);
       if (request === undefined) requests.set(nodeId, [at]);
       else request.push(at);
@@ -60,7 +60,7 @@ export async function queryReplicas<T, Store = BlobStore>(
       for (const [i, at] of indexes.entries()) {
         responses[at]!.values.push(values[i]!);
         responses[at]!.responders.push(nodeId);
-        responses[at]!.silent.delete(nodeId);
+        responses[at]!.unresponsive.delete(nodeId);
       }
     };
     return { nodeId, run };

@@ -83,9 +83,9 @@ function isAway({ map, nodes }: ChooseNodesDeps, nodeId: string): boolean {
   return !map.isUp(nodeId) || nodes.isBackedOff(nodeId);
 }
 
-/** The verdict once there is a quorum: skips the grace period if all silent nodes are offline or backed off. */
-export function verdictWithout(deps: ChooseNodesDeps, silent: Iterable<string>): Verdict {
-  return [...silent].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
+/** The verdict once there is a quorum: skips the grace period if all pending nodes are offline or backed off. */
+export function verdictWithout(deps: ChooseNodesDeps, unresponsive: Iterable<string>): Verdict {
+  return [...unresponsive].every((nodeId) => isAway(deps, nodeId)) ? 'over' : 'enough';
 }
 
 /** The nodes to which a write is sent. Throws if fewer than `needed` replicas accept writes. */

@@ -48,7 +48,7 @@ export async function surveyReplica(
 }
 
 /** The number of replicas that must lack a blob for the others to be less than a majority. */
-export function lackersMin(group: Pick<PlacementGroup, 'replicas'>): number {
+export function lackingCountMin(group: Pick<PlacementGroup, 'replicas'>): number {
   return group.replicas.length - majority(group) + 1;
 }
 
@@ -64,14 +64,14 @@ export function weighTombstone(
   responses: readonly ReplicaResponse[],
   revision: number,
 ): 'stored' | 'deleted' | 'probably deleted' | 'unknown' {
-  const lackers = responses.filter(({ hasCopy }) => !hasCopy);
-  const currentLackersCount = lackers.filter(isCurrent).length;
+  const lacking = responses.filter(({ hasCopy }) => !hasCopy);
+  const currentLackingCount = lacking.filter(isCurrent).length;
   // A replica that missed the delete was marked stale before the tombstone was last written.
   if (responses.some((response) => response.hasCopy && (isCurrent(response) || response.staleSince! > revision))) {
     // A current replica can then lack the blob only after an undetected rollback or an interrupted change.
-    return currentLackersCount >= majority(group) ? 'deleted' : 'stored';
+    return currentLackingCount >= majority(group) ? 'deleted' : 'stored';
   }
-  if (lackers.length >= lackersMin(group)) return 'deleted';
-  if (responses.length - lackers.length >= majority(group)) return 'stored';
-  return currentLackersCount > 0 ? 'probably deleted' : 'unknown';
+  if (lacking.length >= lackingCountMin(group)) return 'deleted';
+  if (responses.length - lacking.length >= majority(group)) return 'stored';
+  return currentLackingCount > 0 ? 'probably deleted' : 'unknown';
 }

@@ -1,6 +1,6 @@
 // Existence checks in a cluster. For a reader, a blob is present if any node has it. For a caller that relies on the
-// result, it is present only if a quorum has it. A reader gets "absent" only if the unresponsive nodes
-// cannot form a quorum.
+// result, it is present only if a quorum has it. A reader gets "absent" only if the unresponsive nodes cannot form a
+// quorum.
 
 import type { BlobStat, StatOptions } from '../../../base/blob-store.js';
 import type { Clock } from '../../../base/clock.js';
@@ -55,9 +55,9 @@ export async function findAnywhere(
   const left = new Map<number, readonly string[]>(hashes.map((_, index) => [index, []]));
   const onStaleNodes: BlobHash[] = [];
   for (const round of ['nearest', 'others', 'away'] as const) {
-    const mayBeHidden = (index: number, silent: Iterable<string>) => {
+    const mayBeHidden = (index: number, unresponsive: Iterable<string>) => {
       const notAsked = round === 'away' ? [] : awayOf(index);
-      return mayHideBlob(map, hashes[index]!, [...left.get(index)!, ...silent, ...notAsked]);
+      return mayHideBlob(map, hashes[index]!, [...left.get(index)!, ...unresponsive, ...notAsked]);
     };
     const asked = [...left.keys()].filter((index) => round !== 'away' || mayBeHidden(index, awayOf(index)));
     if (asked.length === 0) break;
@@ -66,24 +66,24 @@ export async function findAnywhere(
       asked.map((index) => hashes[index]!),
       (group) => orders.get(group)![round],
       (store, some) => store.stat(some),
-      ({ values, silent }, at) => {
+      ({ values, unresponsive }, at) => {
         if (values.some((stat) => stat !== undefined)) return 'over';
-        const isOpen = round === 'nearest' ? silent.has(self) : mayBeHidden(asked[at]!, silent);
+        const isOpen = round === 'nearest' ? unresponsive.has(self) : mayBeHidden(asked[at]!, unresponsive);
         return isOpen ? 'open' : 'enough';
       },
     );
     for (const [at, response] of responses.entries()) {
-      const { values, silent } = response;
+      const { values, unresponsive } = response;
       const index = asked[at]!;
       const hash = hashes[index]!;
       const isTrusted = (nodeId: string, i: number) => values[i] !== undefined && !isStaleCopy(deps, { hash, nodeId });
       stats[index] = values.find((stat) => stat !== undefined);
-      if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...silent]);
+      if (stats[index] === undefined) left.set(index, [...left.get(index)!, ...unresponsive]);
       else left.delete(index);
       if (stats[index] !== undefined && !response.responders.some(isTrusted)) onStaleNodes.push(hash);
     }
   }
-  for (const [index, silent] of left) throwIfInconclusive(map, hashes[index]!, silent);
+  for (const [index, unresponsive] of left) throwIfInconclusive(map, hashes[index]!, unresponsive);
   if (onStaleNodes.length === 0) return stats;
   const deleted = await findDeleted(deps, onStaleNodes);
   return stats.map((stat, index) => (deleted.has(hashKey(hashes[index]!)) ? undefined : stat));
@@ -126,8 +126,8 @@ export async function findOnQuorum(
       const group = partitionOfLeft(at);
       const needed = quorumSize(group, { copiesMin });
       const count = countIn(group, holdersAt(at, responses));
-      const isOpen = count < needed && count + countIn(group, responses.silent) >= needed;
-      return isOpen ? 'open' : verdictWithout(deps, responses.silent);
+      const isOpen = count < needed && count + countIn(group, responses.unresponsive) >= needed;
+      return isOpen ? 'open' : verdictWithout(deps, responses.unresponsive);
     },
   );
   const found = others.flatMap((responses, at) => {
@@ -179,11 +179,14 @@ async function markUnlessCutOff(deps: FindReplicasDeps, held: readonly Written[]
 }
 
 /** Throws if a blob that was not found could be on a quorum of unresponsive nodes. */
-export function throwIfInconclusive(map: QuorumView, hash: BlobHash, silent: readonly string[]): void {
-  if (!mayHideBlob(map, hash, silent)) return;
-  throw new CairnError('unavailable', `cannot look up ${formatHash(hash)}: no response from ${silent.join(', ')}`);
+export function throwIfInconclusive(map: QuorumView, hash: BlobHash, unresponsive: readonly string[]): void {
+  if (!mayHideBlob(map, hash, unresponsive)) return;
+  throw new CairnError(
+    'unavailable',
+    `cannot look up ${formatHash(hash)}: no response from ${unresponsive.join(', ')}`,
+  );
 }
 
-export function mayHideBlob(map: QuorumView, hash: BlobHash, silent: readonly string[]): boolean {
-  return mayHideWrite(map, partitionOf(map.placement, hash), silent) && !hashesEqual(hash, emptyDigest.hash);
+export function mayHideBlob(map: QuorumView, hash: BlobHash, unresponsive: readonly string[]): boolean {
+  return mayHideWrite(map, partitionOf(map.placement, hash), unresponsive) && !hashesEqual(hash, emptyDigest.hash);
 }

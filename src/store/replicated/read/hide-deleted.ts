@@ -21,13 +21,13 @@ export interface HideDeletedDeps extends ReplicaSurveyDeps {
   readonly tombstones: Pick<Tombstones, 'find'>;
 }
 
-interface FoundCopy {
+interface FoundReplica {
   readonly hash: BlobHash;
   readonly nodeId: string;
 }
 
 /** Whether this copy may have survived a delete of its blob. Uses only the local map. */
-export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeId }: FoundCopy): boolean {
+export function isStaleCopy({ map }: Pick<HideDeletedDeps, 'map'>, { hash, nodeId }: FoundReplica): boolean {
   if (!map.isBehind(nodeId, partitionOf(map.placement, hash))) return false;
   return !map.withOldBlobs.includes(nodeId) && !hashesEqual(hash, emptyDigest.hash);
 }

@@ -73,13 +73,13 @@ async function listsOf(
   options: ListOptions,
 ): Promise<Digest[][]> {
   const list = (nodeId: string) => nodes.ask(nodeId, (store) => store.list(options));
-  const listIfThere = (nodeId: string) =>
+  const listIfReachable = (nodeId: string) =>
     list(nodeId).catch((error: unknown) => {
       if (!isUnreachable(error)) throw error;
       return [];
     });
   // The first optional node is also the first of `any`.
-  const others = [...all.map(list), ...more.slice(1).map(listIfThere)];
+  const others = [...all.map(list), ...more.slice(1).map(listIfReachable)];
   // Their failures are reported only after a replica has responded.
   for (const other of others) other.catch(() => {});
   let failure: unknown;

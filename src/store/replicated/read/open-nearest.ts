@@ -54,7 +54,7 @@ class ReplicaSearch {
   readonly #deps: OpenNearestDeps;
   readonly #hash: BlobHash;
   /** The nodes that have not responded, including those not queried yet. */
-  readonly #silent: Set<string>;
+  readonly #unresponsive: Set<string>;
   readonly #failures: unknown[] = [];
   #found: ReplicatedHandleDeps['first'] | undefined;
   #isOver = false;
@@ -62,12 +62,12 @@ class ReplicaSearch {
   constructor(deps: OpenNearestDeps, hash: BlobHash, readers: readonly string[]) {
     this.#deps = deps;
     this.#hash = hash;
-    this.#silent = new Set(readers);
+    this.#unresponsive = new Set(readers);
   }
 
   /** Whether the blob was not found, but may still be on the remaining nodes. */
   get isOpen(): boolean {
-    return this.#found === undefined && mayHideBlob(this.#deps.map, this.#hash, [...this.#silent]);
+    return this.#found === undefined && mayHideBlob(this.#deps.map, this.#hash, [...this.#unresponsive]);
   }
 
   /** Resolves when a replica is found or `judge` ends the round. Does nothing if an earlier round found one. */
@@ -89,14 +89,14 @@ class ReplicaSearch {
   async #openAt(nodeId: string, store: BlobStore): Promise<void> {
     try {
       const handle = await store.open(this.#hash);
-      this.#silent.delete(nodeId);
+      this.#unresponsive.delete(nodeId);
       if (handle === undefined) return;
       // Another node was faster.
       if (this.#isOver || this.#found !== undefined) await handle.close();
       else this.#found = { nodeId, handle };
     } catch (error) {
       if (!isUnreachable(error)) {
-        this.#silent.delete(nodeId);
+        this.#unresponsive.delete(nodeId);
         this.#failures.push(error);
       }
       throw error;
@@ -110,7 +110,7 @@ class ReplicaSearch {
     this.#isOver = true;
     if (this.#found !== undefined) return this.#found;
     if (this.#failures.length > 0) throw this.#failures[0];
-    throwIfInconclusive(this.#deps.map, this.#hash, [...this.#silent]);
+    throwIfInconclusive(this.#deps.map, this.#hash, [...this.#unresponsive]);
     return undefined;
   }
 }

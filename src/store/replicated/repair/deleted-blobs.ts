@@ -14,7 +14,7 @@ import { limits } from '../../../base/limits.js';
 import type { ClusterMap } from '../placement/cluster-map.js';
 import {
   isCurrent,
-  lackersMin,
+  lackingCountMin,
   type ReplicaSurveyDeps,
   readStates,
   surveyReplica,
@@ -61,9 +61,9 @@ export async function classifyBlobs(
   const isDoubtful = ({ holders }: HeldBlob) => {
     const isStale = (nodeId: string) => map.isBehind(nodeId, group);
     if (holders.some((nodeId) => nodeId !== map.self && leaving.includes(nodeId) && !isStale(nodeId))) return false;
-    const lackersCount = asked.filter((nodeId) => !holders.includes(nodeId)).length;
-    const mayLackCount = lackersCount + (lackersCount > 0 && holders.every(isStale) ? unread.length : 0);
-    return mayLackCount >= lackersMin({ replicas });
+    const lackingCount = asked.filter((nodeId) => !holders.includes(nodeId)).length;
+    const mayLackCount = lackingCount + (lackingCount > 0 && holders.every(isStale) ? unread.length : 0);
+    return mayLackCount >= lackingCountMin({ replicas });
   };
   const hashes = blobs.filter(isDoubtful).map(({ digest }) => digest.hash);
   const found = {
@@ -88,10 +88,10 @@ export async function classifyBlobs(
     } else if (verdict === 'deleted' || verdict === 'probably deleted') {
       found.gone.add(key);
     } else if (responses.some(({ hasCopy }) => !hasCopy)) {
-      const lackers = responses
+      const lacking = responses
         .filter((response) => isCurrent(response) && !response.hasCopy)
         .map(({ nodeId }) => nodeId);
-      found.underReplicated.set(key, lackers);
+      found.underReplicated.set(key, lacking);
     }
   };
   const semaphore = new Semaphore(limits.copiesConcurrencyMax);

@@ -148,7 +148,7 @@ export class Rebalancer {
   /** Never rejects. */
   async #move({ group, kind }: Move): Promise<void> {
     try {
-      this.#done.set(group, await (kind === 'leave' ? this.#leave(group) : this.#fill(group)));
+      this.#done.set(group, await (kind === 'leave' ? this.#leave(group) : this.#backfill(group)));
       this.#failures.delete(group);
       if (kind !== 'leave') this.#failures.delete('no space');
       this.#isFailing = false;
@@ -177,7 +177,7 @@ export class Rebalancer {
   /**
    * Repeats the backfill until the node has missed nothing during it. Returns the revision from which it is current.
    */
-  async #fill(group: number): Promise<number> {
+  async #backfill(group: number): Promise<number> {
     const { map } = this.#deps;
     const { signal } = this.#stopping;
     for (;;) {
@@ -212,7 +212,7 @@ export class Rebalancer {
       const group = turn % groups.length;
       try {
         const isFree = map.isCurrent && !this.#inFlight.has(group);
-        if (isFree && groups[group]!.replicas.includes(map.self)) await this.#fill(group);
+        if (isFree && groups[group]!.replicas.includes(map.self)) await this.#backfill(group);
       } catch (error) {
         if (!signal.aborted) onFailed(error);
       }
@@ -245,14 +245,14 @@ export class Rebalancer {
       refuseWhenCanceled(this.#stopping.signal);
       const { replicas, joining, leaving } = map.placement.groups[group]!;
       const isMoving = [...joining, ...leaving].includes(map.self);
-      const isStray = !isMoving && !replicas.includes(map.self) && (await this.#hasSome(group));
+      const isStray = !isMoving && !replicas.includes(map.self) && (await this.#hasData(group));
       if (isStray) await this.#report(group, 'stray');
       isInPlace &&= !isMoving && !isStray;
     }
     if (isInPlace) await onInPlace();
   }
 
-  async #hasSome(group: number): Promise<boolean> {
+  async #hasData(group: number): Promise<boolean> {
     const { map, own, keyRecords } = this.#deps;
     const [first] = await own.list({ after: lastBefore(map.placement, group), limit: 1 });
     const hasBlob = first !== undefined && partitionOf(map.placement, first.hash) === group;

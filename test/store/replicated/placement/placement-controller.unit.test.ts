@@ -25,16 +25,16 @@ interface Change {
   readonly nodes: readonly DataNode[];
   readonly copies?: number;
   /** Nodes that have just been marked stale, which the controller has not seen yet. */
-  readonly behind?: readonly string[];
+  readonly stale?: readonly string[];
 }
 
 /** Runs a step, and returns the partitions and the stale marks. */
-async function afterChange({ placement, reports, nodes, copies = 3, behind: missing = [] }: Change) {
+async function afterChange({ placement, reports, nodes, copies = 3, stale = [] }: Change) {
   const cluster = await MemoryCluster.open({ names: ['a', 'b'], placement });
   const { kv, behind } = cluster;
   const key = textKey(placementKey);
   const left = reports.filter(({ outcome }) => outcome === 'left');
-  await behind.note(() => [...left, ...missing.map((nodeId) => ({ nodeId, group: 0 }))]);
+  await behind.note(() => [...left, ...stale.map((nodeId) => ({ nodeId, group: 0 }))]);
   await kv.txn({ success: [{ kind: 'put', key, value: encodePlacement(placement) }] });
   const row = await kv.get(key);
   const controller = new PlacementController({
@@ -51,9 +51,9 @@ async function afterChange({ placement, reports, nodes, copies = 3, behind: miss
   controller.look();
   await controller.close();
   const { groups } = decodePlacement((await kv.get(key))!.value);
-  const nodesBehind = await cluster.readBehind();
+  const staleNodes = await cluster.readBehind();
   await cluster.close();
-  return { groups, nodesBehind };
+  return { groups, staleNodes };
 }
 
 /** The same for a single partition, after the departing node b has sent this report. */
@@ -72,19 +72,19 @@ function afterReport(group: PlacementGroup, outcome: MoveOutcome) {
 
 it('removes a node that has left its last partition', async () => {
   const group = { replicas: ['a'], joining: [], leaving: ['b'] };
-  expect(await afterReport(group, 'left')).toEqual({ groups: [{ ...group, leaving: [] }], nodesBehind: [] });
+  expect(await afterReport(group, 'left')).toEqual({ groups: [{ ...group, leaving: [] }], staleNodes: [] });
 });
 
 it('marks a node with stray blobs as stale', async () => {
   const group = { replicas: ['a'], joining: [], leaving: [] };
   expect(await afterReport(group, 'stray')).toEqual({
     groups: [{ ...group, leaving: ['b'] }],
-    nodesBehind: ['b/0'],
+    staleNodes: ['b/0'],
   });
 });
 
 it('does not wait for a lost node that has been replaced', async () => {
-  const { groups, nodesBehind } = await afterChange({
+  const { groups, staleNodes } = await afterChange({
     placement: { bits: 0, groups: [{ replicas: ['b', 'c', 'd'], joining: ['a'], leaving: [] }] },
     reports: [{ nodeId: 'a', group: 0, outcome: 'filled' }],
     nodes: ['a', 'b', 'c', 'd'].map((nodeId) => ({
@@ -95,7 +95,7 @@ it('does not wait for a lost node that has been replaced', async () => {
     })),
   });
   expect(groups).toEqual([{ replicas: ['a', 'b', 'c'], joining: [], leaving: ['d'] }]);
-  expect(nodesBehind).toEqual(['d/0']);
+  expect(staleNodes).toEqual(['d/0']);
 });
 
 it.each([
@@ -129,9 +129,9 @@ it('lets readers call a blob absent after two former replicas are lost during th
     (nodeId): DataNode => ({ nodeId, zone: '', weight: 1, use: 'de'.includes(nodeId) ? 'draining' : 'open' }),
   );
   const placement = { bits: 0, groups: [{ replicas: [...'abcde'], joining: [], leaving: [] }] };
-  const { groups, nodesBehind } = await afterChange({ placement, reports: [], nodes });
+  const { groups, staleNodes } = await afterChange({ placement, reports: [], nodes });
   expect(groups[0]!.leaving).toEqual(['d', 'e']);
-  const isBehind = (nodeId: string) => nodesBehind.includes(`${nodeId}/0`);
+  const isBehind = (nodeId: string) => staleNodes.includes(`${nodeId}/0`);
   expect(mayHideWrite({ placement: { bits: 0, groups }, isBehind, withOldBlobs: [] }, 0, ['d', 'e'])).toBe(false);
 });
 
